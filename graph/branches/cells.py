@@ -6,23 +6,104 @@ identity. Only this module of the folder knows how a root keeps its arrays.
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from itertools import takewhile
+from collections.abc import Callable, Collection, Iterator
+from itertools import compress, count, takewhile
+from operator import ne
+from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.cells.sparse_cells import SparseCells
+from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, SparseChunk
+from rayft.graph.storage.cells.tables import CellTable, by_name
 from rayft.graph.storage.chunked import CHUNK_BITS, CellChunk, Chunked
 from rayft.graph.storage.columns import STRING, Column, Heap
+from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.value_codec import encode_value
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
-__all__ = ["Check", "changed_cells", "same_values"]
+__all__ = ["Check", "changed_cells", "changed_names", "same_values"]
 
 # Called between pieces of work. It raises an error to stop.
 Check = Callable[[], None]
 
 # Values of two heaps that are compared, beyond the blocks that they share.
 _COMPARED_VALUES_MAX = 16_384
+
+
+def changed_names(
+    old: tuple[Names, CellTable[Any]],
+    new: tuple[Names, CellTable[Any]],
+    check: Check,
+    wanted: Collection[str] | None = None,
+) -> Iterator[tuple[str, IntArray]]:
+    """Yield labels or keys, each with ascending ids among which are all whose cells differ.
+
+    Each table comes with its catalog. The names come in the order of the new one.
+    """
+    (old_names, before), (new_names, after) = old, new
+    if before is after:
+        return
+    found: dict[str, list[IntArray]] = {}
+    first, second = ({c.names[n]: array for n, array in t.arrays.items()} for c, t in (old, new))
+    for name in second | first:
+        if first.get(name) is not second.get(name) and (wanted is None or name in wanted):
+            found[name] = [changed_cells(first.get(name), second.get(name), check)]
+    if before.sparse is not after.sparse:
+        renamed = _first_renamed(old_names, new_names)
+        sides = _changed_sparse(before.sparse, after.sparse, renamed, check)
+        for catalog, parts in zip((old_names, new_names), sides, strict=True):
+            ids, numbers = map(np.concatenate, zip(*parts, strict=True))
+            for number, rows in by_name(np.arange(len(ids)), numbers):
+                found.setdefault(catalog.names[number], []).append(ids[rows])
+    for name in sorted(found, key=lambda name: (new_names.ids.get(name, len(new_names)), name)):
+        if wanted is None or name in wanted:
+            yield name, distinct(np.concatenate(found[name]))
+
+
+def _first_renamed(old: Names, new: Names) -> int | None:
+    """The first number that stands for different names in two catalogs, if there is one."""
+    differences = () if old is new else map(ne, old.names, new.names)
+    return next(compress(count(), differences), None)
+
+
+def _changed_sparse(
+    old: SparseCells, new: SparseCells, renamed: int | None, check: Check
+) -> list[list[tuple[IntArray, IntArray]]]:
+    """For each side, the ids and names of its cells that the other side may not have."""
+    nothing: IntArray = np.empty(0, dtype=np.int64)
+    sides = [[(nothing, nothing)], [(nothing, nothing)]]
+    before, after, empty = old.chunks.copy(), new.chunks.copy(), SparseChunk(None, NO_ROWS)
+    diverged = _first_difference(old.heap, new.heap)
+    for number in sorted(before.keys() | after.keys()):
+        first, second = before.get(number, empty), after.get(number, empty)
+        # Opened roots share a chunk by its bytes, whatever names its numbers stand for.
+        if first is second and (renamed is None or first.stored is None):
+            continue
+        if renamed is None and diverged is None and _are_stored_alike(first, second):
+            continue
+        check()
+        both = first.arrays(), second.arrays()
+        for side, one, other in zip(sides, both, both[::-1], strict=True):
+            found = other.find(one.places)
+            differs = found < 0
+            if other.size:
+                differs |= (one.tags != other.tags[found]) | (one.cells != other.cells[found])
+            if diverged is not None:
+                differs |= (one.tags >= STRING) & (one.cells >= diverged)
+            if renamed is not None:
+                differs |= one.names >= renamed
+            changed = one.take(differs)
+            side.append((changed.offsets + (number << CHUNK_BITS), changed.names.astype(np.int64)))
+    return sides
+
+
+def _are_stored_alike(first: SparseChunk, second: SparseChunk) -> bool:
+    one, other = first.rows.block, second.rows.block
+    if one is None or other is None or one.name != other.name:
+        return False
+    return first.edits().encode() == second.edits().encode()
 
 
 def changed_cells(old: Chunked | None, new: Chunked | None, check: Check) -> IntArray:

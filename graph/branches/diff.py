@@ -13,11 +13,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from rayft.graph.branches.cells import Check, changed_cells, same_values
+from rayft.graph.branches.cells import Check, changed_cells, changed_names, same_values
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
-from rayft.graph.storage.catalog import Names
-from rayft.graph.storage.chunked import Chunked
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.schema import ConstraintInfo, IndexInfo
 from rayft.graph.storage.store import Root
@@ -119,11 +117,10 @@ def diff(
     If ``keys`` are given, other properties are left out.
     """
     labels = {}
-    for label, arrays in _pairs(
-        old.label_names, old.labels_members, new.label_names, new.labels_members
-    ):
-        ids = changed_cells(*arrays, check)
-        ids = ids[new.nodes_alive(ids) & (old.has_label(ids, label) != new.has_label(ids, label))]
+    sides = (old.label_names, old.labels_members), (new.label_names, new.labels_members)
+    for label, found in changed_names(*sides, check):
+        ids = found[new.nodes_alive(found)]
+        ids = ids[old.has_label(ids, label) != new.has_label(ids, label)]
         if len(ids):
             labels[label] = ids
     nodes = _entity_diff(old, new, True, labels, check, keys)
@@ -140,11 +137,8 @@ def _entity_diff(
 ) -> EntityDiff:
     before, after = (r.node_columns if of_nodes else r.relationship_columns for r in (old, new))
     properties = {}
-    for key, arrays in _pairs(old.key_names, before, new.key_names, after):
-        if keys is not None and key not in keys:
-            continue
-        ids = changed_cells(*arrays, check)
-        ids = ids[alive(new, ids, of_nodes)]
+    for key, found in changed_names((old.key_names, before), (new.key_names, after), check, keys):
+        ids = found[alive(new, found, of_nodes)]
         ids = ids[~same_property(old, new, ids, key, of_nodes, check)]
         if len(ids):
             properties[key] = ids
@@ -152,17 +146,6 @@ def _entity_diff(
     ids = changed_cells(existence[0], existence[1], check)
     were, are = alive(old, ids, of_nodes), alive(new, ids, of_nodes)
     return EntityDiff(ids[are & ~were], ids[were & ~are], properties, labels)
-
-
-def _pairs(
-    old_names: Names, old: Sequence[Chunked], new_names: Names, new: Sequence[Chunked]
-) -> Iterator[tuple[str, tuple[Chunked | None, Chunked | None]]]:
-    """Yield each name whose arrays are not the same object, with both."""
-    before = dict(zip(old_names.names, old, strict=True))
-    after = dict(zip(new_names.names, new, strict=True))
-    for name in after | before:
-        if before.get(name) is not after.get(name):
-            yield name, (before.get(name), after.get(name))
 
 
 # Reads of a root for nodes and relationships alike.

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from itertools import zip_longest
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import numpy as np
 
 from rayft.graph.branches.diff import diff, pages
 from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES
+from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.chunked import Chunked
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
@@ -62,8 +63,7 @@ def own_bytes(base: Root, root: Root) -> int:
     """
     size = _array_bytes(base.alive, root.alive) + _array_bytes(base.table, root.table)
     for name in ("labels_members", "node_columns", "relationship_columns"):
-        for old, new in zip_longest(getattr(base, name), getattr(root, name)):
-            size += _array_bytes(old, new)
+        size += _table_bytes(getattr(base, name), getattr(root, name))
     return size + sum(map(_adjacency_bytes, base.topology.sides(), root.topology.sides()))
 
 
@@ -75,6 +75,19 @@ def _own_parts(old: Mapping[int, T], new: dict[int, T]) -> tuple[int, list[tuple
     before = {} if isinstance(old, Unopened) else dict(old)
     pairs = [(before.get(n), part) for n, part in new.copy().items() if before.get(n) is not part]
     return _SLOT_BYTES * len(new), pairs
+
+
+def _table_bytes(old: CellTable[Any], new: CellTable[Any]) -> int:
+    arrays = list(new.arrays.items())
+    size = sum([_array_bytes(old.arrays.get(name), array) for name, array in arrays])
+    if old.sparse is new.sparse:
+        return size
+    listed, pairs = _own_parts(old.sparse.chunks, new.sparse.chunks)
+    for other, chunk in pairs:
+        size += _PIECE_BYTES + _EDIT_BYTES * chunk.edit_count
+        if chunk.rows.extent is None and (other is None or other.rows is not chunk.rows):
+            size += CELL_BYTES * chunk.rows.size
+    return size + listed
 
 
 def _array_bytes(old: Chunked | None, new: Chunked) -> int:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import numpy as np
 
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
-from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Bitmap"]
 
@@ -72,7 +72,25 @@ class Bitmap(Chunked):
         self.count += added
         return added
 
-    def discard(self, parts: list[Piece]) -> int:
+    # A table of cells (``cells/tables.py``) treats a bitmap as a column whose only value is True.
+
+    def vector(self, ids: IntArray) -> Vector:
+        mask = self.mask(ids)
+        return Vector(Kind.BOOL, mask, mask)
+
+    def put(self, member: int, value: bool | None) -> bool:
+        """Add an id, or remove it with None. Returns whether it was a member."""
+        was_member = member in self
+        if was_member != (value is not None):
+            self.put_cells(member, (not was_member,))
+            self.count += -1 if was_member else 1
+        return was_member
+
+    def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
+        """Add distinct ids, and return how many of them were members."""
+        return len(vector) - self.add(parts)
+
+    def clear(self, parts: list[Piece]) -> int:
         """Remove distinct ids, and return how many of them were members."""
         removed = 0
         for number, _, offsets, _ in parts:

@@ -36,7 +36,7 @@ from __future__ import annotations
 
 import mmap
 import threading
-from collections.abc import Callable, Hashable
+from collections.abc import Hashable
 from functools import cache
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -446,7 +446,6 @@ class Chunked:
         "epoch",
         "is_stored",
         "layout",
-        "on_new_chunk",
     )
 
     def __init__(self, epoch: Epoch, layout: Layout) -> None:
@@ -457,7 +456,6 @@ class Chunked:
         self._debt = 0
         self.is_stored = False
         self._order: list[int] | None = None
-        self.on_new_chunk: Callable[[int], None] | None = None  # see ``single/occupancy.py``
 
     def _share(self, other: Chunked) -> None:
         """Become a shallow copy of ``other``; this array's epoch is not the other's."""
@@ -467,7 +465,6 @@ class Chunked:
         self._debt = other._debt
         self.is_stored = other.is_stored
         self._order = other._order
-        self.on_new_chunk = other.on_new_chunk
 
     def order(self) -> list[int]:
         """Numbers of the chunks that exist, ascending."""
@@ -483,8 +480,6 @@ class Chunked:
             arrays = tuple(np.full(CHUNK_IDS, fill, dtype) for dtype, fill in self.layout)
             chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
-            if self.on_new_chunk is not None:
-                self.on_new_chunk(number)
         elif chunk.epoch is not self.epoch or chunk.extent is not None:
             edits, origin = chunk.layers()[0], chunk.origin
             chunk = self.chunks[number] = CellChunk(self.epoch, chunk.copied_arrays())
@@ -698,5 +693,9 @@ class Chunked:
 
     def memory_bytes(self) -> int:
         """Bytes of the chunks, shared ones included; views of a flat form count once."""
-        row = sum(np.dtype(dtype).itemsize for dtype, _ in self.layout)
-        return len(self.chunks) * CHUNK_IDS * row
+        return len(self.chunks) * self.chunk_bytes
+
+    @property
+    def chunk_bytes(self) -> int:
+        """The bytes of one chunk's arrays."""
+        return CHUNK_IDS * (patch_dtype(self.layout).itemsize - 2)

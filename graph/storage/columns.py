@@ -210,6 +210,9 @@ class Column(Chunked, TaggedCells):
         self._count_change(old, cells[0])
         return old != NULL
 
+    def __contains__(self, owner: int) -> bool:
+        return self.tag(owner) != NULL
+
     def tag(self, owner: int) -> int:
         """The type tag of one id's value; NULL if it has no value."""
         chunk = self.chunks.get(owner >> CHUNK_BITS)

@@ -1,7 +1,8 @@
 """Compaction: a root lets go of memory that its contents no longer need.
 
-Two things outlast the data that they were made for: the garbage in a column's heap (``columns.py``)
-and a flat form whose chunks were written since (``chunked.py``).
+Three things outlast the data that they were made for: the garbage in a heap (``cells/heap.py``),
+the array of a key or label that has become rare (``cells/tables.py``), and a flat form whose chunks
+were written since (``chunked.py``).
 Compaction changes no contents, so each server does it when it likes. The memory is freed when the
 older roots that share it have ended.
 """
@@ -10,11 +11,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from rayft.graph.storage.adjacency import Topology
+from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.cells.tagged_cells import TaggedCells
 from rayft.graph.storage.chunked import Chunked
-from rayft.graph.storage.columns import OBJECT, STRING
+from rayft.graph.storage.columns import OBJECT, STRING, Column
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.state import RootState
 
 __all__ = ["adopt_pieces", "compact", "is_mostly_garbage", "takes_long"]
@@ -45,11 +49,15 @@ def compact(
     return changed
 
 
+def _heap_owners(root: RootState) -> list[TaggedCells]:
+    return [*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()]
+
+
 def takes_long(root: RootState) -> bool:
     """Whether ``compact`` would work on a large heap, which it cannot do in pieces."""
     return any(
         column.heap.count > LARGE_HEAP_VALUES and column.may_have_garbage(GARBAGE_PART)
-        for column in (*root.node_columns, *root.relationship_columns)
+        for column in _heap_owners(root)
     )
 
 
@@ -61,7 +69,7 @@ def is_mostly_garbage(root: RootState) -> bool:
     return any(
         column.heap.size_bytes > _SHARED_HEAP_BYTES_MIN
         and column.heap.count > 4 * (column.counts[STRING] + column.counts[OBJECT])
-        for column in (*root.node_columns, *root.relationship_columns)
+        for column in _heap_owners(root)
     )
 
 
@@ -74,39 +82,52 @@ def adopt_pieces(root: RootState, start: RootState, equal: RootState) -> None:
     root.alive = _chosen(root.alive, start.alive, equal.alive)
     root.table = _chosen(root.table, start.table, equal.table)
     root.topology = _chosen(root.topology, start.topology, equal.topology)
-    for name in ("labels_members", "node_columns", "relationship_columns"):
-        pieces, before, after = (getattr(one, name) for one in (root, start, equal))
-        pieces[: len(before)] = map(_chosen, pieces, before, after)
+    root.own_labels().adopt_parts(start.labels_members, equal.labels_members)
+    root.own_node_columns().adopt_parts(start.node_columns, equal.node_columns)
+    root.own_relationship_columns().adopt_parts(
+        start.relationship_columns, equal.relationship_columns
+    )
 
 
 def _chosen(piece: _Piece, old: _Piece, new: _Piece) -> _Piece:
-    if piece is not old:
-        return piece
-    if isinstance(piece, Chunked) and isinstance(new, Chunked):
-        new.on_new_chunk = piece.on_new_chunk  # an opened root has an ``Occupancy`` of its own
-    return new
+    return new if piece is old else piece
 
 
 def _steps(root: RootState, garbage_part: float, stale_part: float) -> Iterator[Callable[[], None]]:
-    for columns, own in (
-        (root.node_columns, root.own_node_column),
-        (root.relationship_columns, root.own_relationship_column),
+    for table, own in (
+        (root.labels_members, root.own_labels),
+        (root.node_columns, root.own_node_columns),
+        (root.relationship_columns, root.own_relationship_columns),
     ):
-        for number, column in enumerate(columns):
-            if column.may_have_garbage(garbage_part):
-                yield partial(own(number).compact, garbage_part)
-            if columns[number].stale_part() > stale_part:
-                yield own(number).leave_flat
-    for piece, own_piece in _other_pieces(root):
+        thin = table.thin_names()
+        for name in thin:
+            array = table.arrays[name]
+            heap_bytes = array.heap.size_bytes if isinstance(array, Column) else 0
+            if heap_bytes < array.memory_bytes() and SPARE_MEMORY.has_room(array.memory_bytes()):
+                yield partial(_make_sparse, root, own, name)
+        yield from _table_steps(own() if thin else table, own, garbage_part, stale_part)
+    for piece, own_piece in ((root.alive, root.own_alive), (root.table, root.own_table)):
         if piece.stale_part() > stale_part:
             yield own_piece().leave_flat
 
 
-def _other_pieces(
-    root: RootState,
-) -> Iterator[tuple[Chunked, Callable[[], Chunked]]]:
-    """Yield a root's bitmaps and tables, each with its copy-on-write function."""
-    yield root.alive, root.own_alive
-    yield root.table, root.own_table
-    for number, members in enumerate(root.labels_members):
-        yield members, partial(root.own_label, number)
+def _make_sparse(root: RootState, own: Callable[[], CellTable[Any]], name: int) -> None:
+    before = root.fork()
+    try:
+        own().make_sparse(name)
+    except BaseException:  # a damaged block, when some of the cells have moved
+        root._become_fork_of(before)
+        raise
+
+
+def _table_steps(
+    table: CellTable[Any], own: Callable[[], CellTable[Any]], garbage_part: float, stale_part: float
+) -> Iterator[Callable[[], None]]:
+    if table.sparse.may_have_garbage(garbage_part):
+        yield partial(own().own_sparse().compact, garbage_part)
+    for name, array in list(table.arrays.items()):
+        if isinstance(array, Column) and array.may_have_garbage(garbage_part):
+            table = own()
+            yield partial(table.own_array(name).compact, garbage_part)
+        if table.arrays[name].stale_part() > stale_part:
+            yield own().own_array(name).leave_flat

@@ -13,6 +13,9 @@ a function of its contents alone, so it is kept with the chunk until somebody wr
 (``Chunked.own``): ``quick_digest`` of a root in which a few chunks changed since the last one
 costs the hashing of those few. Chunks that roots share are hashed once for all of them.
 
+*Sparse cells* (``cells/tables.py``) are hashed as the chunks of columns or bitmaps with the same
+cells would be, since servers may differ in which names are dense.
+
 *Scrubbing.* A kept digest would hide that memory went bad under a chunk that nobody writes to. So
 each ``quick_digest`` with another ``turn`` looks anew at another part of the chunks, and after
 ``SCRUB_TURNS`` of them every chunk has been read again.
@@ -23,23 +26,33 @@ from __future__ import annotations
 import hashlib
 import struct
 from collections.abc import Callable
-from typing import Protocol
+from typing import Any, Protocol
 
 import numpy as np
 
 from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.chunked import Arrays, CellChunk, Chunked
+from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.labels import Labels
+from rayft.graph.storage.cells.portions import PORTION_BYTES, peeked, sizes_of
+from rayft.graph.storage.cells.sparse_chunks import SparseChunk
+from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.cells.tagged_cells import TagArray
+from rayft.graph.storage.chunked import CHUNK_IDS, Arrays, CellChunk, Chunked
 from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.reads import Reads
 from rayft.graph.storage.relationships import DEAD
 from rayft.graph.storage.schema import SEARCHED
 from rayft.graph.storage.value_codec import write_value
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["DIGEST_BYTES", "SCRUB_TURNS", "digest", "quick_digest"]
 
 DIGEST_BYTES = 16
 # Every chunk is hashed anew at least once in so many quick digests.
 SCRUB_TURNS = 16
+
+# The values of a chunk that are larger than this are read in portions, and more than once.
+_HELD_BYTES_MAX = 4 * PORTION_BYTES
 
 _VERSION = b"rayft graph digest 2"
 
@@ -70,12 +83,11 @@ def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
     _numbers(state, root.next_node_id, root.next_relationship_id)
     for names in (root.label_names.names, root.type_names.names, root.key_names.names):
         _text(state, *names)
-    for members in (root.alive, *root.labels_members):
-        _numbers(state, members.count)
-        _chunks(state, members, _bitmap_rows, anew)
-    for column in (*root.node_columns, *root.relationship_columns):
-        _numbers(state, column.count)
-        _chunks(state, column, _column_rows, anew)
+    _numbers(state, root.alive.count)
+    _chunks(state, root.alive, _bitmap_rows, anew)
+    _table(state, root.labels_members, len(root.label_names), anew)
+    for columns in (root.node_columns, root.relationship_columns):
+        _table(state, columns, len(root.key_names), anew)
     _numbers(state, root.table.count)
     state.update(root.topology.tallies(len(root.type_names)).tobytes())
     _chunks(state, root.table, _relationship_rows, anew)
@@ -126,6 +138,63 @@ def _chunks(state: _Hash, piece: Chunked, rows: _Rows, anew: Callable[[int], boo
     state.update(bytes(found))
 
 
+def _table(state: _Hash, table: CellTable[Any], names: int, anew: Callable[[int], bool]) -> None:
+    """Feed to the hash, for each of so many names, its count and what ``_chunks`` would feed."""
+    is_labels, counts, dense = isinstance(table, Labels), np.zeros(names, "<i8"), bytearray()
+    sparse_names, totals = table.sparse.all_totals()
+    counts[sparse_names] = totals
+    rows = _bitmap_rows if is_labels else _column_rows
+    for name, array in table.arrays.items():
+        counts[name] += array.count
+        for number in array.order():
+            if kept := _of_chunk(array, array.chunks[number], rows, anew(number)):
+                dense += struct.pack("<qq", name, number) + kept
+    parts = [np.frombuffer(dense, "<i8").reshape(-1, 4)]
+    for number in sorted(table.sparse.chunks):
+        heap = None if is_labels else table.sparse.heap
+        found = _of_sparse_chunk(table.sparse.chunks[number], heap, anew(number))
+        parts.append(np.insert(found, 1, number, axis=1))
+    entries = np.concatenate(parts)  # each is a name, a chunk's number and its digest
+    entries = entries[np.lexsort((entries[:, 1], entries[:, 0]))]
+    lengths = np.bincount(entries[:, 0], minlength=names)
+    heads, starts = np.column_stack([counts, lengths]).ravel(), 3 * (lengths.cumsum() - lengths)
+    state.update(np.insert(entries[:, 1:].ravel(), starts.repeat(2), heads).tobytes())
+
+
+def _of_sparse_chunk(chunk: SparseChunk, heap: Heap | None, anew: bool) -> IntArray:
+    """A row for each name in the chunk, with its digest as two numbers. Labels have no heap."""
+    is_hashed = chunk.is_hashed  # first, because another thread may be hashing the chunk
+    kept: IntArray | None = None if anew else chunk.digests
+    if kept is not None and is_hashed:
+        return kept
+    arrays, found = chunk.arrays(), bytearray()
+    if kept is not None:
+        edited = chunk.edits().names
+        found += kept[~np.isin(kept[:, 0], edited)].tobytes()
+        arrays = arrays.take(np.isin(arrays.names, edited))
+    arrays = arrays.take(arrays.names.argsort(kind="stable"))
+    values = None
+    if heap is not None:
+        numbers = np.where(arrays.tags >= STRING, arrays.cells, 0)
+        if sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX:
+            values = heap.peek(numbers).tolist()
+    offsets, start = arrays.offsets, 0
+    names, counts = np.unique(arrays.names, return_counts=True)
+    for name, stop in zip(names.tolist(), counts.cumsum().tolist(), strict=True):
+        state, all_tags = hashlib.blake2b(digest_size=DIGEST_BYTES), np.zeros(CHUNK_IDS, np.uint8)
+        all_tags[offsets[start:stop]] = tags = arrays.tags[start:stop]
+        state.update((np.packbits(all_tags) if heap is None else all_tags).tobytes())
+        if values is not None:
+            _few_values(state, tags.tolist(), arrays.cells[start:stop].tolist(), values[start:stop])
+        elif heap is not None:
+            _values(state, tags, arrays.cells[start:stop], heap)
+        found += struct.pack("<q", name) + state.digest()
+        start = stop
+    digests = chunk.digests = np.frombuffer(found, "<i8").reshape(-1, 3)
+    chunk.is_hashed = True
+    return digests
+
+
 def _of_chunk(piece: Chunked, chunk: CellChunk, rows: _Rows, anew: bool) -> bytes:
     """The chunk's digest; empty for an empty chunk."""
     if chunk.digest is not None and not anew:
@@ -148,17 +217,48 @@ def _column_rows(state: _Hash, piece: Chunked, arrays: Arrays) -> bool:
     if not tags.any():
         return False
     state.update(tags.tobytes())
-    plain = np.flatnonzero((tags != 0) & (tags < STRING))
-    _block(state, cells[plain].astype("<i8").tobytes())
-    # All lengths, then all texts: one by one this would be most of the work.
-    texts = piece.heap.peek(cells[tags == STRING]).tolist()
-    _block(state, np.fromiter(map(len, texts), "<i8", len(texts)).tobytes())
-    _block(state, "".join(texts).encode("utf-8", "surrogatepass"))
-    values = bytearray()
-    for value in piece.heap.peek(cells[tags == OBJECT]).tolist():
-        write_value(values, value)
-    _block(state, bytes(values))
+    _values(state, tags, cells, piece.heap)
     return True
+
+
+def _values(state: _Hash, tags: TagArray, cells: IntArray, heap: Heap) -> None:
+    """Feed the plain cells to the hash, then the strings' lengths, the strings, and the objects."""
+    _block(state, cells[(tags != 0) & (tags < STRING)].astype("<i8").tobytes())
+    for tag, encoders in ((STRING, (_lengths, _joined)), (OBJECT, (_encoded,))):
+        numbers = cells[tags == tag]
+        is_small = not len(numbers) or sizes_of(heap, numbers).sum() <= _HELD_BYTES_MAX
+        values = heap.peek(numbers).tolist() if is_small else []
+        for encode in encoders:
+            if is_small:
+                _block(state, encode(values))
+                continue
+            _numbers(state, sum(map(len, map(encode, peeked(heap, numbers)))))
+            for data in map(encode, peeked(heap, numbers)):
+                state.update(data)
+
+
+def _few_values(state: _Hash, tags: list[int], cells: list[int], values: list[Any]) -> None:
+    """The same as ``_values`` for a few cells, whose strings and objects are given."""
+    plain = [cell for tag, cell in zip(tags, cells, strict=True) if tag < STRING]
+    texts = [value for value in values if type(value) is str]
+    _numbers(state, 8 * len(plain), *plain, 8 * len(texts), *map(len, texts))
+    _block(state, _joined(texts))
+    _block(state, _encoded([v for tag, v in zip(tags, values, strict=True) if tag == OBJECT]))
+
+
+def _lengths(values: list[str]) -> bytes:
+    return np.fromiter(map(len, values), "<i8", len(values)).tobytes()
+
+
+def _joined(values: list[str]) -> bytes:
+    return "".join(values).encode("utf-8", "surrogatepass")
+
+
+def _encoded(values: list[Any]) -> bytes:
+    out = bytearray()
+    for value in values:
+        write_value(out, value)
+    return bytes(out)
 
 
 def _relationship_rows(state: _Hash, piece: Chunked, arrays: Arrays) -> bool:

@@ -8,12 +8,11 @@ estimate takes microseconds.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from typing import Any
 
-import numpy as np
-
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
+from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.chunked import CHUNK_IDS, pieces
 from rayft.graph.storage.columns import OBJECT, STRING
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.words import FulltextIndex
@@ -81,7 +80,7 @@ def data_bytes(root: RootState) -> int:
     Unused room in chunks does not count, and neither does a heap's share of garbage.
     """
     size = _NODE_BYTES * root.alive.count + _RELATIONSHIP_BYTES * root.table.count
-    for column in (*root.node_columns, *root.relationship_columns):
+    for column in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
         heap, in_heap = column.heap, column.counts[STRING] + column.counts[OBJECT]
         size += _STORED_CELL_BYTES * column.count
         size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
@@ -95,19 +94,20 @@ def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> i
 
     The old chunks stay while other roots have them. For ids from all over the graph that is much.
     """
-    of_nodes = _copied(nodes, [*root.node_columns, *root.labels_members])
-    return of_nodes + _copied(relationships, [root.table, *root.relationship_columns])
+    size = _copied(nodes, root.node_columns, root.labels_members)
+    size += _copied(relationships, root.relationship_columns)
+    return size + len(_copied_chunks(relationships)) * root.table.chunk_bytes
 
 
-def _copied(ids: IntArray, pieces: Sequence[Chunked]) -> int:
+def _copied(ids: IntArray, *tables: CellTable[Any]) -> int:
+    return sum([table.chunk_bytes(number) for number in _copied_chunks(ids) for table in tables])
+
+
+def _copied_chunks(ids: IntArray) -> list[int]:
     if len(ids) < _SAMPLE_ROWS:
-        return 0
-    numbers = ids >> CHUNK_BITS
-    counts = np.diff(np.flatnonzero(np.diff(numbers, prepend=-1, append=-1)))
-    kept = int(np.count_nonzero(counts < CHUNK_IDS))  # an emptied copy is dropped at once
-    return sum(
-        p.memory_bytes() * min(kept, len(p.chunks)) // len(p.chunks) for p in pieces if p.chunks
-    )
+        return []
+    # An emptied copy is dropped at once.
+    return [part.chunk for part in pieces(ids) if part.length < CHUNK_IDS]
 
 
 def _step_bytes(root: RootState, step: Step) -> int:
@@ -209,6 +209,7 @@ def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
             column = columns[number]
             each = _INDEX_ENTRY_BYTES
             if spec.kind in (VECTOR, FULLTEXT):  # they hold about as much again as the values
-                each += _heap_bytes(column.heap.values[column.heap.count - 1]) // 2
+                heap = (columns.arrays.get(number) or columns.sparse).heap
+                each += _heap_bytes(heap.values[heap.count - 1]) // 2
             size += each * min(count, column.count)
     return size

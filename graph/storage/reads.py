@@ -14,9 +14,7 @@ import numpy as np
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import Edges, FlatLists, Selection
-from rayft.graph.storage.chunked import CHUNK_BITS
-from rayft.graph.storage.columns import Column
-from rayft.graph.storage.single.occupancy import Occupancy
+from rayft.graph.storage.cells.tables import by_name
 from rayft.graph.storage.state import RootState
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
@@ -29,9 +27,6 @@ _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # Cells of a column that are compared in the time that one node of a label takes to be looked at.
 _HOLDERS_PER_MEMBER = 16
 DIRECTIONS = ("out", "in", "both")
-# Labels that fit into a number, one a bit; and bits that are enough to tell nodes of a chunk apart.
-_LABEL_BITS = 62
-_NODE_BITS = 31
 
 
 class Reads(RootState):
@@ -63,8 +58,7 @@ class Reads(RootState):
 
     def labels(self) -> list[str]:
         """The labels that at least one node has."""
-        members = self.labels_members
-        return [name for name, m in zip(self.label_names.names, members, strict=True) if m.count]
+        return list(map(self.label_names.names.__getitem__, self.labels_members.used()))
 
     def types(self) -> list[str]:
         """The types that at least one relationship has."""
@@ -73,12 +67,8 @@ class Reads(RootState):
 
     def keys(self) -> list[str]:
         """The property keys that at least one node or relationship has."""
-        columns = zip(self.node_columns, self.relationship_columns, strict=True)
-        return [
-            name
-            for name, (nodes, relationships) in zip(self.key_names.names, columns, strict=True)
-            if nodes.count or relationships.count
-        ]
+        used = {*self.node_columns.used(), *self.relationship_columns.used()}
+        return list(map(self.key_names.names.__getitem__, sorted(used)))
 
     def label_count(self, label: str) -> int:
         number = self.label_names.ids.get(label)
@@ -161,32 +151,16 @@ class Reads(RootState):
 
     def has_any_label(self, ids: IntArray) -> BoolArray:
         found = np.zeros(len(ids), dtype=np.bool_)
-        for members in self.labels_members:
-            if members.count:
-                found |= members.mask(ids)
+        found[self.labels_members.held(ids)[0]] = True
         return found
 
     def labels_of(self, node_id: int) -> tuple[str, ...]:
         """Labels of one node in the order of the catalog."""
-        members = self.labels_members
-        labels: tuple[str, ...] = ()
-        for number in self.occupied.labels.at(node_id, len(members)):
-            if node_id in members[number]:
-                labels += (self.label_names.names[number],)
-        return labels
+        return self.labels_members.of_one(node_id, self.label_names.names)
 
     def label_sets(self, ids: IntArray) -> tuple[IntArray, list[tuple[str, ...]]]:
         """The different sets of labels that nodes have, and which of them each node has."""
-        numbers: IntArray = np.zeros(len(ids), dtype=np.int64)
-        bits = 0
-        for members in self.labels_members:
-            if members.count:
-                if bits == _LABEL_BITS:
-                    numbers, bits = np.unique(numbers, return_inverse=True)[1], _NODE_BITS
-                numbers = 2 * numbers + members.mask(ids)
-                bits += 1
-        _, first, numbers = np.unique(numbers, return_index=True, return_inverse=True)
-        return numbers, [self.labels_of(node) for node in ids[first].tolist()]
+        return self.labels_members.sets(ids, self.label_names.names)
 
     # properties
 
@@ -210,9 +184,9 @@ class Reads(RootState):
         members = self.alive
         if label is not None:
             label_number = self.label_names.ids.get(label)
-            if label_number is None:
+            if label_number is None or self.labels_members.sparse.total(label_number):
                 return None
-            members = self.labels_members[label_number]
+            members = self.labels_members.as_array(label_number)
         return None if number is None else self.node_columns[number].counted(members)
 
     def relationship_property(self, ids: IntArray, key: str) -> Vector:
@@ -224,24 +198,17 @@ class Reads(RootState):
 
     def keys_held(self, ids: IntArray, *, of_nodes: bool) -> Iterator[tuple[str, IntArray]]:
         """Yield each property key that some of ``ids`` have, with the rows that have it."""
-        chunks = set((ids >> CHUNK_BITS).tolist())
         columns = self.node_columns if of_nodes else self.relationship_columns
-        for key, column in zip(self.key_names.names, columns, strict=True):
-            if not column.chunks.keys().isdisjoint(chunks):
-                rows = np.flatnonzero(column.gather(ids)[0])
-                if len(rows):
-                    yield key, rows
+        for number, rows in by_name(*columns.held(ids)):
+            yield self.key_names.names[number], rows
 
     def node_properties(self, node_id: int) -> dict[str, Any]:
         """All properties of one node, in the order of the catalog."""
-        return _properties(
-            self.key_names.names, self.node_columns, self.occupied.node_keys, node_id
-        )
+        return self.node_columns.of_one(node_id, self.key_names.names)
 
     def relationship_properties(self, relationship_id: int) -> dict[str, Any]:
         """All properties of one relationship, in the order of the catalog."""
-        columns, occupancy = self.relationship_columns, self.occupied.relationship_keys
-        return _properties(self.key_names.names, columns, occupancy, relationship_id)
+        return self.relationship_columns.of_one(relationship_id, self.key_names.names)
 
     # whole entities
 
@@ -270,16 +237,14 @@ class Reads(RootState):
         """Read whole nodes, one for each of ``ids``."""
         if len(ids) < 8:
             return [self.node(node_id) for node_id in ids.tolist()]
-        labels: list[list[str]] = [[] for _ in range(len(ids))]
-        for name, members in zip(self.label_names.names, self.labels_members, strict=True):
-            if members.count:
-                for row in np.flatnonzero(members.mask(ids)).tolist():
-                    labels[row].append(name)
-        properties = _many_properties(self.key_names.names, self.node_columns, ids)
+        places, sets = self.label_sets(ids)
+        properties = self.node_columns.of_many(ids, self.key_names.names)
         database = self.database
         return [
-            Node(node_id, tuple(names), values, database)
-            for node_id, names, values in zip(ids.tolist(), labels, properties, strict=True)
+            Node(node_id, sets[place], values, database)
+            for node_id, place, values in zip(
+                ids.tolist(), places.tolist(), properties, strict=True
+            )
         ]
 
     def relationships(self, ids: IntArray) -> list[Relationship]:
@@ -289,7 +254,7 @@ class Reads(RootState):
         types, sources, targets = self.table.ends(ids)
         if bool((types < 0).any()):
             raise self._deleted(ids[types < 0].item(0))
-        properties = _many_properties(self.key_names.names, self.relationship_columns, ids)
+        properties = self.relationship_columns.of_many(ids, self.key_names.names)
         names = self.type_names.names
         rows = zip(
             ids.tolist(),
@@ -369,34 +334,13 @@ class Reads(RootState):
     def memory_bytes(self) -> int:
         """Estimate the bytes that this root refers to, including those shared with others."""
         total = self.alive.memory_bytes() + self.table.memory_bytes()
-        total += sum([members.memory_bytes() for members in self.labels_members])
-        for column in (*self.node_columns, *self.relationship_columns):
-            total += column.memory_bytes() + column.heap.count * 120
+        total += self.labels_members.memory_bytes()
+        for columns in (self.node_columns, self.relationship_columns):
+            total += columns.memory_bytes()
+            total += 120 * sum([owner.heap.count for owner in columns.heap_owners()])
         for adjacency in self.topology.sides():
             total += adjacency.memory_bytes()
         total += sum([len(segment.held or b"") for segment in self.changes.segments])
         total += self.projections.size_bytes
         total += sum([entries.memory_bytes for entries in self.ranges.values()])
         return total + sum([index.memory_bytes for index in self.schema.indexes.values()])
-
-
-def _properties(
-    names: tuple[str, ...], columns: list[Column], occupancy: Occupancy, owner: int
-) -> dict[str, Any]:
-    result: dict[str, Any] = {}
-    for number in occupancy.at(owner, len(columns)):
-        if (value := columns[number].value(owner)) is not None:
-            result[names[number]] = value
-    return result
-
-
-def _many_properties(
-    names: tuple[str, ...], columns: list[Column], ids: IntArray
-) -> list[dict[str, Any]]:
-    result: list[dict[str, Any]] = [{} for _ in range(len(ids))]
-    for name, column in zip(names, columns, strict=True):
-        if column.count:
-            for values, value in zip(result, column.vector(ids).to_list(), strict=True):
-                if value is not None:
-                    values[name] = value
-    return result

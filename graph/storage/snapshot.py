@@ -44,9 +44,13 @@ import zstandard
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
-from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.bitmaps import Bitmap, scan_chunks
+from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked
+from rayft.graph.storage.cells.properties import Properties
+from rayft.graph.storage.cells.tables import DENSE_CELLS_MIN
+from rayft.graph.storage.cells.tagged_cells import TagArray
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked, Epoch
 from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.upkeep import Saved, build_index, range_entries
@@ -139,9 +143,10 @@ def _version(root: Root) -> int:
 def _sections(root: Root, version: int) -> Iterator[tuple[_Tag, bytes]]:
     yield _Tag.META, _meta(root, version)
     yield from _bitmap_sections(_Tag.NODES, 0, root.alive)
-    for number, members in enumerate(root.labels_members):
-        yield from _bitmap_sections(_Tag.LABEL, number, members)
-    for number, column in enumerate(root.node_columns):
+    for number in root.labels_members.used():
+        yield from _bitmap_sections(_Tag.LABEL, number, root.labels_members.as_array(number))
+    for number in root.node_columns.used():
+        column = root.node_columns.as_array(number)
         yield from _column_sections(_Tag.NODE_COLUMN, number, column)
     for numbers in _batches(root.table):
         out = bytearray()
@@ -153,7 +158,8 @@ def _sections(root: Root, version: int) -> Iterator[tuple[_Tag, bytes]]:
             for array, form in zip(cells, ("<i4", "<i8", "<i8"), strict=True):
                 out += array[offsets].astype(form).tobytes()
         yield _Tag.RELATIONSHIPS, bytes(out)
-    for number, column in enumerate(root.relationship_columns):
+    for number in root.relationship_columns.used():
+        column = root.relationship_columns.as_array(number)
         yield from _column_sections(_Tag.RELATIONSHIP_COLUMN, number, column)
     if version >= 5:
         yield from ((_Tag.CHANGES, part) for part in log_parts(root.changes))
@@ -377,11 +383,11 @@ class _Loader:
         self.begun = True
         if tag == _Tag.META:
             self._meta(reader)
-        elif tag in (_Tag.NODES, _Tag.LABEL):
-            number = reader.u32()
-            self._bitmap(
-                self.root.alive if tag == _Tag.NODES else self.root.labels_members[number], reader
-            )
+        elif tag == _Tag.NODES:
+            reader.u32()
+            self._bitmap(self.root.own_alive(), reader)
+        elif tag == _Tag.LABEL:
+            self._label(_name(reader, self.root.label_names), reader)
         elif tag == _Tag.RELATIONSHIPS:
             self._relationships(reader)
         elif tag == _Tag.CHANGES:
@@ -391,10 +397,9 @@ class _Loader:
             data = reader.raw(reader.end - reader.position)
             self.root.projections = with_catalog_part(self.root.projections, data)
         else:
-            columns = self.root.node_columns
-            if tag == _Tag.RELATIONSHIP_COLUMN:
-                columns = self.root.relationship_columns
-            self._column(columns[reader.u32()], reader)
+            root, of_nodes = self.root, tag == _Tag.NODE_COLUMN
+            columns = root.own_node_columns() if of_nodes else root.own_relationship_columns()
+            self._property(columns, _name(reader, root.key_names), reader)
         if reader.position != reader.end:
             raise CorruptionError(f"{reader.end - reader.position} bytes too many")
 
@@ -451,9 +456,25 @@ class _Loader:
             raise CorruptionError(f"chunk {number} occurs twice or is out of range")
         return number
 
-    def _column(self, column: Column, reader: Reader) -> None:
+    def _label(self, label: int, reader: Reader) -> None:
+        members = Bitmap(Epoch())
+        self._bitmap(members, reader)
+        if self.root.own_labels().add(label, members.scan(0, members.count)[0]) != members.count:
+            raise CorruptionError("a node has a label twice")
+
+    def _property(self, columns: Properties, key: int, reader: Reader) -> None:
         numbers = reader.array("<u8", reader.u32()).tolist()
         tags = reader.array(np.uint8, len(numbers) * CHUNK_IDS)
+        if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers):
+            self._column(columns.array_to_load(key), numbers, tags, reader)
+            return
+        column = Column(Epoch())
+        self._column(column, numbers, tags, reader)
+        ids = scan_chunks(column, 0, column.count)[0]
+        if columns.write(key, ids, column.vector(ids)):
+            raise CorruptionError("an entity has a property twice")
+
+    def _column(self, column: Column, numbers: list[int], tags: TagArray, reader: Reader) -> None:
         counts = np.bincount(tags, minlength=TAGS)
         if len(counts) > TAGS:
             raise CorruptionError(f"unknown tag {len(counts) - 1} of a value")
@@ -522,6 +543,13 @@ class _Loader:
         root.schema = Schema(indexes, {rule.name: rule for rule in self.constraints})
         root.ranges = range_entries(root, root.schema, {})
         return root
+
+
+def _name(reader: Reader, names: Names) -> int:
+    number = reader.u32()
+    if number >= len(names):
+        raise CorruptionError(f"name {number} is not in the catalog")
+    return number
 
 
 def _get_texts(reader: Reader) -> list[str]:

@@ -1,28 +1,25 @@
 """The data structures of a root (its *pieces*), and how two roots come to share them.
 
-``RootState`` is the data of a root: no query and no change is decided here. A root owns its *lists*
-of pieces outright; the pieces in them (columns, bitmaps, adjacency) may be shared with other
-roots and carry the epoch of the root that may write to them. A fork copies the lists and gives
-both roots new epochs: from then on neither owns any piece, and each copies what it writes to.
+``RootState`` is the data of a root: no query and no change is decided here. Its pieces may be
+shared with other roots, and carry the epoch of the root that may write to them. A fork gives both
+roots new epochs: from then on neither owns any piece, and each copies what it writes to.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from functools import partial
-from typing import Any, Self
+from typing import Self
 
 from rayft.graph.storage.adjacency import Topology
 from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog
-from rayft.graph.storage.chunked import Chunked, Epoch
-from rayft.graph.storage.columns import Column
+from rayft.graph.storage.cells.labels import Labels
+from rayft.graph.storage.cells.properties import Properties
+from rayft.graph.storage.chunked import Epoch
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
-from rayft.graph.storage.single.occupancy import Occupancy
 
 __all__ = ["RootState"]
 
@@ -30,22 +27,8 @@ _NO_CHANGES = ChangeLog()
 _NO_PROJECTIONS = Catalog()
 
 
-@dataclass(frozen=True, slots=True)
-class Occupied:
-    """The ``Occupancy`` of a root's labels, node properties and relationship properties."""
-
-    labels: Occupancy
-    node_keys: Occupancy
-    relationship_keys: Occupancy
-
-
-def _add_piece(pieces: list[Any], piece: Chunked, occupancy: Occupancy) -> None:
-    piece.on_new_chunk = partial(occupancy.note, len(pieces))
-    pieces.append(piece)
-
-
 class RootState:
-    """The data of one root. Lists are indexed by catalog number."""
+    """The data of one root."""
 
     __slots__ = (
         "alive",
@@ -59,7 +42,6 @@ class RootState:
         "next_node_id",
         "next_relationship_id",
         "node_columns",
-        "occupied",
         "projections",
         "ranges",
         "relationship_columns",
@@ -75,12 +57,11 @@ class RootState:
         self.type_names = Names()
         self.key_names = Names()
         self.alive = Bitmap(self.epoch)
-        self.labels_members: list[Bitmap] = []
-        self.node_columns: list[Column] = []
+        self.labels_members = Labels(self.epoch)
+        self.node_columns = Properties(self.epoch)
         self.table = RelationshipTable(self.epoch)
-        self.relationship_columns: list[Column] = []
+        self.relationship_columns = Properties(self.epoch)
         self.topology = Topology(self.epoch)
-        self.occupied = Occupied(Occupancy(), Occupancy(), Occupancy())
         self.schema = Schema()
         self.ranges: dict[str, SortedEntries] = {}  # the entries of range indexes, by name
         self.next_node_id = 0
@@ -105,12 +86,11 @@ class RootState:
         self.type_names = parent.type_names
         self.key_names = parent.key_names
         self.alive = parent.alive
-        self.labels_members = parent.labels_members.copy()
-        self.node_columns = parent.node_columns.copy()
+        self.labels_members = parent.labels_members
+        self.node_columns = parent.node_columns
         self.table = parent.table
-        self.relationship_columns = parent.relationship_columns.copy()
+        self.relationship_columns = parent.relationship_columns
         self.topology = parent.topology
-        self.occupied = parent.occupied
         self.schema = parent.schema
         self.ranges = parent.ranges.copy()
         self.next_node_id = parent.next_node_id
@@ -122,10 +102,8 @@ class RootState:
         self.epoch = Epoch()
         parent.epoch = Epoch()
 
-    # names: catalog numbers, added when new, with their pieces
-
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:
-        """Add new names to the catalog, with an empty bitmap or column for each.
+        """Add new names to the catalog.
 
         Raises ``LimitError`` and changes nothing if there would be too many of one sort.
         """
@@ -134,12 +112,6 @@ class RootState:
             self.type_names.with_names(types),
             self.key_names.with_names(keys),
         )
-        epoch = self.epoch
-        while len(self.labels_members) < len(self.label_names):
-            _add_piece(self.labels_members, Bitmap(epoch), self.occupied.labels)
-        while len(self.node_columns) < len(self.key_names):
-            _add_piece(self.node_columns, Column(epoch), self.occupied.node_keys)
-            _add_piece(self.relationship_columns, Column(epoch), self.occupied.relationship_keys)
 
     # pieces for writing: copied first if an older epoch made them
 
@@ -155,22 +127,22 @@ class RootState:
             piece = self.table = piece.copy(self.epoch)
         return piece
 
-    def own_label(self, number: int) -> Bitmap:
-        piece = self.labels_members[number]
+    def own_labels(self) -> Labels:
+        piece = self.labels_members
         if piece.epoch is not self.epoch:
-            piece = self.labels_members[number] = piece.copy(self.epoch)
+            piece = self.labels_members = piece.copy(self.epoch)
         return piece
 
-    def own_node_column(self, number: int) -> Column:
-        return self._own_column(self.node_columns, number)
-
-    def own_relationship_column(self, number: int) -> Column:
-        return self._own_column(self.relationship_columns, number)
-
-    def _own_column(self, columns: list[Column], number: int) -> Column:
-        piece = columns[number]
+    def own_node_columns(self) -> Properties:
+        piece = self.node_columns
         if piece.epoch is not self.epoch:
-            piece = columns[number] = piece.copy(self.epoch)
+            piece = self.node_columns = piece.copy(self.epoch)
+        return piece
+
+    def own_relationship_columns(self) -> Properties:
+        piece = self.relationship_columns
+        if piece.epoch is not self.epoch:
+            piece = self.relationship_columns = piece.copy(self.epoch)
         return piece
 
     def own_topology(self) -> Topology:

@@ -104,11 +104,11 @@ def node_count(root: Root) -> None:
 
 
 def dead_but_labelled(root: Root) -> None:
-    root.own_alive().discard(_parts(_person(root)))
+    root.own_alive().clear(_parts(_person(root)))
 
 
 def label_count(root: Root) -> None:
-    root.own_label(root.label_names.ids["Person"]).count -= 1
+    root.own_labels().own_array(root.label_names.ids["Person"]).count -= 1
 
 
 def id_given_out_twice(root: Root) -> None:
@@ -172,11 +172,11 @@ def erased_from_the_table(root: Root) -> None:
 
 
 def property_of_the_dead(root: Root) -> None:
-    root.own_node_column(root.key_names.ids["odd"]).put(4_000, True)
+    root.own_node_columns().own_array(root.key_names.ids["odd"]).put(4_000, True)
 
 
 def property_count(root: Root) -> None:
-    column = root.own_relationship_column(root.key_names.ids["since"])
+    column = root.own_relationship_columns().own_array(root.key_names.ids["since"])
     column.counts[2] += 1
 
 
@@ -200,7 +200,7 @@ def index_entry_incomplete(root: Root) -> None:
 
 def key_twice(root: Root) -> None:
     cities = root.scan_nodes("City", 0, 5)[0].tolist()
-    column = root.own_node_column(root.key_names.ids["code"])
+    column = root.own_node_columns().own_array(root.key_names.ids["code"])
     index = next(one for one in root.schema.indexes.values() if one.info.constraint)
     for city in cities[:2]:
         column.put(city, 777)
@@ -209,7 +209,7 @@ def key_twice(root: Root) -> None:
 
 def required_property_missing(root: Root) -> None:
     city = root.scan_nodes("City", 0, 1)[0].item(0)
-    root.own_node_column(root.key_names.ids["code"]).put(city, None)
+    root.own_node_columns().own_array(root.key_names.ids["code"]).put(city, None)
 
 
 BREAKS: list[tuple[Callable[[Root], None], str]] = [

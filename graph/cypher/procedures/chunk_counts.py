@@ -12,20 +12,27 @@ existed then has other labels now.
 
 from __future__ import annotations
 
+from array import array
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from operator import itemgetter
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.limits import CATALOG_NAMES_MAX
 from rayft.graph.storage import columns
+from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.portions import peeked
+from rayft.graph.storage.cells.properties import Properties
+from rayft.graph.storage.cells.sparse_chunks import SparseChunk
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, CellChunk
 from rayft.graph.storage.property_types import type_of
 from rayft.graph.storage.store import Root
-from rayft.graph.values.vector import IntArray, Vector
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["ChunkCounts", "node_counts", "relationship_counts"]
 
@@ -53,19 +60,45 @@ class ChunkCounts:
     sizes: Sequence[int]
     places: npt.NDArray[np.int16]  # for each id of the chunk: that of its group, or -1
     basis: Any  # what the groups depend on besides the chunk itself
-    # Key -> the stamp of the column's chunk, and what was counted in it.
-    _types: dict[str, tuple[Hashable, TypeCounts]] = field(default_factory=dict)
+    # Key -> the stamp of the column's chunk, and what was counted in it. None: the sparse cells.
+    _types: dict[int | None, tuple[Hashable, Any]] = field(default_factory=dict)
 
-    def types(
-        self, key: str, column: columns.Column, read: Callable[[IntArray, str], Vector]
-    ) -> TypeCounts | None:
-        """The types of one property in each group; None if no entity here has the property."""
-        chunk = column.chunks.get(self.number)
+    def types(self, properties: Properties) -> list[tuple[int, int, str, int]]:
+        """How many entities have which types: each entry is a key, a group, a type and a count."""
+        found = [
+            (key, place, name, count)
+            for key in properties.dense_in(self.number)
+            for (place, name), count in self._column_types(key, properties.arrays[key]).items()
+        ]
+        chunk = properties.sparse.chunks.get(self.number)
         if chunk is None:
-            return None
+            return found
+        stamp, known = _stamp(chunk), self._types.get(None)
+        if known is None or known[0] is not stamp:
+            known = self._types[None] = stamp, self._sparse_types(chunk, properties.sparse.heap)
+        names, table = known[1]
+        found += [(key, place, names[code], count) for key, place, code, count in table.tolist()]
+        return sorted(found, key=itemgetter(0))
+
+    def _sparse_types(self, chunk: SparseChunk, heap: Heap) -> tuple[list[str], npt.NDArray[Any]]:
+        """Names of types, and the entries of ``types`` with positions in that list for them."""
+        arrays = chunk.arrays()
+        codes, rows = arrays.tags.astype(np.int64), np.flatnonzero(arrays.tags == columns.OBJECT)
+        known = {"": columns.NULL} | {name: tag for tag, name in _TYPES.items()}
+        names = _types_of(heap, arrays.cells[rows])
+        codes[rows] = [known.setdefault(name, len(known)) for name in names]
+        shape = CATALOG_NAMES_MAX, CHUNK_IDS, len(known)
+        entries = np.ravel_multi_index((arrays.names, self.places[arrays.offsets], codes), shape)
+        entries, counts = np.unique(entries, return_counts=True)
+        table = np.column_stack([*np.unravel_index(entries, shape), counts])
+        return list(known), table.astype(np.uint16)
+
+    def _column_types(self, key: int, column: columns.Column) -> TypeCounts:
+        chunk = column.chunks[self.number]
         stamp, known = _stamp(chunk), self._types.get(key)
         if known is not None and known[0] is stamp:
-            return known[1]
+            kept: TypeCounts = known[1]
+            return kept
         tags = np.where(self.places >= 0, chunk.arrays[0], columns.NULL)
         table = np.bincount(np.maximum(self.places, 0).astype(np.int64) * columns.TAGS + tags)
         found: TypeCounts = Counter()
@@ -75,13 +108,18 @@ class ChunkCounts:
                 found[place, _TYPES[tag]] = table.item(cell)
         offsets = np.flatnonzero(tags == columns.OBJECT)
         if len(offsets):
-            values = read(offsets + (self.number << CHUNK_BITS), key).to_list()
-            found.update(zip(self.places[offsets].tolist(), map(type_of, values), strict=True))
+            names = _types_of(column.heap, chunk.arrays[1][offsets])
+            found.update(zip(self.places[offsets].tolist(), names, strict=True))
         self._types[key] = stamp, found
         return found
 
 
-def _stamp(chunk: CellChunk) -> Hashable:
+def _types_of(heap: Heap, numbers: IntArray) -> Iterator[str]:
+    for values in peeked(heap, numbers):
+        yield from [type_of([0.0] if type(value) is array else value) for value in values]
+
+
+def _stamp(chunk: CellChunk | SparseChunk) -> Hashable:
     if chunk.counts is None:
         chunk.counts = object()
     stamp: Hashable = chunk.counts
@@ -98,13 +136,13 @@ def _counted(
 
 def node_counts(root: Root, budget: Budget) -> dict[int, ChunkCounts]:
     """The counters of all nodes by chunk; groups are in the order of their first nodes."""
-    stamps: dict[int, list[Hashable]] = {}
-    for members in root.labels_members:
-        for number, chunk in members.chunks.items():
-            stamps.setdefault(number, []).append(_stamp(chunk))
+    labels = root.labels_members
     found: dict[int, ChunkCounts] = {}
     for number in root.alive.order():
-        chunk, basis = root.alive.chunks[number], stamps.get(number, [])
+        basis = [_stamp(labels.arrays[label].chunks[number]) for label in labels.dense_in(number)]
+        if (sparse := labels.sparse.chunks.get(number)) is not None:
+            basis.append(_stamp(sparse))
+        chunk = root.alive.chunks[number]
         counts = chunk.counts
         if counts is None or counts.basis != basis:
             budget.check()

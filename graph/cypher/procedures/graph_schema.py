@@ -8,7 +8,7 @@ relationships keep (``chunk_counts.py``).
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -18,10 +18,10 @@ import numpy as np
 from rayft.graph.cypher.procedures.chunk_counts import ChunkCounts, node_counts, relationship_counts
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.restricted.reads import pages
-from rayft.graph.storage.columns import Column
+from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.property_types import type_of
 from rayft.graph.storage.store import Root
-from rayft.graph.values.vector import IntArray, Kind, Vector
+from rayft.graph.values.vector import IntArray, Kind
 
 __all__ = ["Group", "Survey", "survey"]
 
@@ -58,11 +58,9 @@ def survey(root: Root, budget: Budget, *, properties: bool = True) -> Survey:
     if root.restrictions is None:
         names = root.key_names.names if properties else ()
         of_nodes = node_counts(root, budget)
-        columns = dict(zip(names, root.node_columns, strict=False))
-        nodes = _added(of_nodes.values(), columns, root.node_property, budget)
-        columns = dict(zip(names, root.relationship_columns, strict=False))
+        nodes = _added(of_nodes.values(), root.node_columns, names, budget)
         chunks = relationship_counts(root, of_nodes, budget)
-        joined = _added(chunks, columns, root.relationship_property, budget)
+        joined = _added(chunks, root.relationship_columns, names, budget)
     else:
         nodes = _scanned(root, budget, of_nodes=True, properties=properties)
         joined = _scanned(root, budget, of_nodes=False, properties=properties)
@@ -81,22 +79,20 @@ def survey(root: Root, budget: Budget, *, properties: bool = True) -> Survey:
 
 def _added(
     chunks: Iterable[ChunkCounts],
-    columns: dict[str, Column],
-    read: Callable[[IntArray, str], Vector],
+    columns: Properties,
+    keys: Sequence[str],
     budget: Budget,
 ) -> dict[Any, Group]:
     """The sums of the counters of some chunks, by the names of their groups."""
     found: dict[Any, Group] = {}
-    columns = {key: column for key, column in columns.items() if column.count}
     for chunk in chunks:
         budget.check()
         groups = [found.get(name) or found.setdefault(name, Group(name)) for name in chunk.groups]
         for group, size in zip(groups, chunk.sizes, strict=True):
             group.count += size
-        for key, column in columns.items():
-            for (place, name), count in (chunk.types(key, column, read) or {}).items():
-                held = groups[place].properties
-                (held.get(key) or held.setdefault(key, Counter()))[name] += count
+        for number, place, name, count in chunk.types(columns) if keys else ():
+            key, held = keys[number], groups[place].properties
+            (held.get(key) or held.setdefault(key, Counter()))[name] += count
     return found
 
 

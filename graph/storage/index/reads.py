@@ -17,7 +17,7 @@ import numpy as np
 from neo4j.spatial import Point
 
 from rayft.graph.errors import SchemaError
-from rayft.graph.storage.columns import OBJECT, STRING, Column
+from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box, Points
@@ -259,19 +259,11 @@ class IndexReads(Reads):
         """Read the properties of an index or constraint for ``ids``, whatever their labels."""
         read = self.node_property if rule.entity == NODE else self.relationship_property
         if isinstance(rule, IndexInfo) and rule.whole:
-            held = [
-                # Embeddings stay packed.
-                (
-                    name,
-                    column.vector(ids).to_list() if column.counts[STRING] else column.stored(ids),
-                )
-                for name, column in zip(self.key_names.names, self.columns_of(rule), strict=True)
-                if column.counts[STRING] or column.counts[OBJECT]
-            ]
+            held = self.columns_of(rule).texts(ids, self.key_names.names)
             return [all_texts(held, len(ids))]
         return [read(ids, name) for name in rule.properties]
 
-    def columns_of(self, rule: IndexInfo | ConstraintInfo) -> list[Column]:
+    def columns_of(self, rule: IndexInfo | ConstraintInfo) -> Properties:
         """The node or relationship columns, as an index or constraint needs, by key number."""
         return self.node_columns if rule.entity == NODE else self.relationship_columns
 

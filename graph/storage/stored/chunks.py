@@ -120,9 +120,6 @@ def open_chunks(piece: Chunked, top: Directory, kind: Hashable, heap: Hashable =
     """
     piece.is_stored = True
     open_parts(piece, "chunks", _ChunkForm(kind, piece.layout, heap), top)
-    if piece.on_new_chunk is not None:
-        for number in piece.chunks:
-            piece.on_new_chunk(number)
 
 
 def adopt_chunks(piece: Chunked, source: Source) -> None:

@@ -12,6 +12,7 @@ from functools import partial
 import numpy as np
 
 from rayft.graph.storage.cells.heap import Heap, HeapBlocks
+from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.stored.blocks import Block, Directory, Listing, Sink, Source, Steps, put
 from rayft.graph.storage.stored.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
 from rayft.graph.storage.stored.values import PAGE_VALUES_MAX, Page, encode_page
@@ -22,6 +23,7 @@ __all__ = ["adopt_heap", "open_heap", "write_heap"]
 _PAGE_BYTES_MIN = 32 * 1024
 # So many values at the end of a heap may be in no run. They are decoded at the first lookup.
 _UNHASHED_MAX = 4_096
+_UNHASHED_BYTES_MAX = 2 * 1024 * 1024
 _SIZE_RATIO = 8
 _HASHED_PER_STEP = 16_384
 
@@ -34,7 +36,7 @@ def write_heap(heap: Heap, sink: Sink) -> Steps[bytes]:
     known = heap.written
     count, size_bytes = heap.filled(), heap.size_bytes
     pages = yield from _write_pages(heap, known.pages, count, sink)
-    runs = yield from _write_runs(heap, known.runs, count, sink)
+    runs = yield from _write_runs(heap, known.runs, pages, count, sink)
     if (pages, runs) != known:
         heap.written = HeapBlocks(pages, runs)
     listing = Listing()
@@ -72,11 +74,17 @@ def _is_small(page: Page) -> bool:
     return page.size < _PAGE_BYTES_MIN and page.count < PAGE_VALUES_MAX
 
 
+def _needs_run(pages: tuple[Page, ...], start: int, count: int) -> bool:
+    """Whether the values from number ``start`` on are too many or too large to be in no run."""
+    size_bytes = sum([page.size for page in pages if page.first + page.count > start])
+    return count - start > _UNHASHED_MAX or size_bytes > _UNHASHED_BYTES_MAX
+
+
 def _write_runs(
-    heap: Heap, known: tuple[HashRun, ...], count: int, sink: Sink
+    heap: Heap, known: tuple[HashRun, ...], pages: tuple[Page, ...], count: int, sink: Sink
 ) -> Steps[tuple[HashRun, ...]]:
     runs, merged = list(known), list[HashRun]()
-    if count - HeapBlocks(runs=known).hashed > _UNHASHED_MAX:
+    if _needs_run(pages, HeapBlocks(runs=known).hashed, count):
         while runs and runs[-1].stop - runs[-1].start < _SIZE_RATIO * (count - runs[-1].stop):
             merged.insert(0, runs.pop())
     for place, run in enumerate(runs):
@@ -85,7 +93,7 @@ def _write_runs(
             break
         yield
     start = position = HeapBlocks(runs=tuple(runs)).hashed
-    if count - start <= _UNHASHED_MAX:
+    if not _needs_run(pages, start, count):
         return tuple(runs)
     parts: list[Entries] = []
     for run in merged:
@@ -95,8 +103,10 @@ def _write_runs(
         position = run.stop
     for first in range(position, count, _HASHED_PER_STEP):
         numbers = np.arange(first, min(first + _HASHED_PER_STEP, count))
-        parts.append(entries_of(heap.peek(numbers).tolist(), first))
-        yield
+        for values in peeked(heap, numbers):
+            parts.append(entries_of(values, position))
+            position += len(values)
+            yield
     entries = np.concatenate(parts)
     entries.sort()
     blocks, lasts = [], []

@@ -11,20 +11,18 @@ only asks the sink to keep that block. ``adopt`` replaces such parts by views of
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable, Hashable
+from collections.abc import Callable
 from dataclasses import replace
 
 import numpy as np
 
 from rayft.graph.errors import CorruptionError, LimitError
-from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.cdc.change_log import ChangeLog, Segment, log_parts, with_part
-from rayft.graph.storage.chunked import Chunked
-from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.index.upkeep import Saved, build_index
 from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
+from rayft.graph.storage.legacy.cells import open_arrays, write_arrays
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
 from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
@@ -40,9 +38,8 @@ from rayft.graph.storage.stored.blocks import (
     blocks_of,
     put,
 )
-from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, write_chunks
+from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
 from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
-from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 
 __all__ = [
@@ -66,18 +63,6 @@ LEGACY_VERSION = 2
 _TRANSACTIONS_PER_DIRECTORY = 16_384
 
 
-def _columns(root: Root) -> list[Column]:
-    return [*root.node_columns, *root.relationship_columns]
-
-
-def _arrays(root: Root) -> list[Chunked]:
-    return [root.alive, *root.labels_members, root.table, *_columns(root)]
-
-
-def _uses_heap(column: Column) -> bool:
-    return column.counts[STRING] + column.counts[OBJECT] > 0
-
-
 # writing
 
 
@@ -91,10 +76,9 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
         CorruptionError: a stored block that had to be read is damaged.
     """
     root = root.fork()  # ends the epoch in which its pieces could be changed in place
-    arrays = [(place, piece) for place, piece in enumerate(_arrays(root)) if piece.chunks]
     # From now on no reader makes a flat copy, which would replace what is being written.
-    for _, array in arrays:
-        array.is_stored = True
+    for array in arrays_of(root):
+        array.is_stored |= bool(array.chunks)
     topology, type_count = root.topology, len(root.type_names)
     sides = {}
     if version == LEGACY_VERSION:
@@ -103,17 +87,11 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
     top.numbers(version)
     top.data(describe(root))
     top.numbers(root.alive.count, root.table.count, *topology.tallies(type_count).ravel().tolist())
-    top.numbers(*[members.count for members in root.labels_members], len(arrays), len(sides))
-    for place, array in arrays:
-        top.numbers(place)
-        if isinstance(array, Column):
-            top.numbers(*array.counts[1:], *array.suspicion)
-            if _uses_heap(array):
-                top.directories.append((yield from write_heap(array.heap, sink)))
-        yield from write_chunks(array, sink, top)
     if version == LEGACY_VERSION:
+        yield from write_arrays(root, len(sides), sink, top)
         yield from list_sides(sides, sink, top)
     else:
+        yield from write_cells(root, sink, top)
         for side in topology.sides():
             yield from write_groups(side, sink, top)
     for index in root.schema.ordered:
@@ -190,16 +168,10 @@ def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None
     root.alive.count, root.table.count = top.numbers(2)
     topology, type_count = root.topology, len(root.type_names)
     topology.set_tallies(np.array(top.numbers(2 * type_count), np.int64).reshape(2, -1))
-    for members in root.labels_members:
-        members.count = top.number()
-    array_count, side_count = top.numbers(2)
-    arrays = _arrays(root)
-    for _ in range(array_count):
-        place = top.number()
-        _open_array(root, place, arrays[place], top)
     if version == LEGACY_VERSION:
-        open_sides(topology, type_count, side_count, top)
+        open_sides(topology, type_count, open_arrays(root, top), top)
     else:
+        open_cells(root, top)
         for side in topology.sides():
             open_groups(side, top)
     built = {info.name: _index(root, info, saved, lend) for info in indexes}
@@ -221,24 +193,6 @@ def _index(root: Root, info: IndexInfo, saved: Saved | None, lend: Lender | None
     must_fill = info.kind not in (RANGE, UNIQUE) and info.properties
     lent = lend(root, info) if lend is not None and must_fill else None
     return build_index(root, info, saved, hurried=True) if lent is None else lent
-
-
-def _open_array(root: Root, place: int, array: Chunked, top: Directory) -> None:
-    # What is kept with a chunk depends on the names of labels and types, or on the heap.
-    kind: Hashable
-    heap_name = None
-    if isinstance(array, Column):
-        array.counts = [0, *top.numbers(TAGS - 1)]
-        array.suspicion = top.number(), top.number()
-        kind = "column", place
-        if _uses_heap(array):
-            heap = top.next_directory()
-            array.heap, heap_name = open_heap(heap), heap.name
-    elif isinstance(array, Bitmap):
-        kind = "label", root.label_names.names[place - 1] if place else None
-    else:
-        kind = "relationships", "\0".join(map(repr, root.type_names.names))
-    open_chunks(array, top, kind, heap_name)
 
 
 def _open_changes(top: Directory) -> ChangeLog:
@@ -265,10 +219,7 @@ def adopt(root: Root, source: Source) -> None:
     The contents stay the same and no block is read. Others may read ``root`` meanwhile, and may
     change its forks; only the thread that may change ``root`` may call this.
     """
-    for array in _arrays(root):
-        adopt_chunks(array, source)
-    for column in _columns(root):
-        adopt_heap(column.heap, source)
+    adopt_cells(root, source)
     for side in root.topology.sides():
         adopt_groups(side, source)
     adopt_sides(root.topology, source)

@@ -13,8 +13,8 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.chunked import pieces
-from rayft.graph.storage.columns import Column
 from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import (
@@ -129,15 +129,12 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
     root.next_node_id = max(root.next_node_id, int(ids.max()) + 1)
     counters.nodes_created += count
     counters.labels_added += count * len(op.labels)
-    parts = pieces(ids)
-    root.own_alive().add(parts)
+    root.own_alive().add(pieces(ids))
     for label in op.labels:
-        root.own_label(root.label_names.ids[label]).add(parts)
+        root.own_labels().add(root.label_names.ids[label], ids)
     for key, vector in op.properties.items():
-        column = root.own_node_column(root.key_names.ids[key])
-        before = column.count
-        column.write(parts, vector, fresh=True)
-        counters.properties_set += column.count - before
+        columns, key_id = root.own_node_columns(), root.key_names.ids[key]
+        counters.properties_set += _write_column(columns, key_id, ids, vector, fresh=True)
     for index in indexes_on(root, op.labels):
         index_created(root, index, op)
 
@@ -149,22 +146,21 @@ def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters
     if not len(ids):
         return
     before = entries_before(root, root.schema.concerned(op.key), ids)
-    column = root.own_node_column(root.key_names.ids[op.key])
-    counters.properties_set += _write_column(column, ids, vector)
+    columns, key_id = root.own_node_columns(), root.key_names.ids[op.key]
+    counters.properties_set += _write_column(columns, key_id, ids, vector)
     update_entries(root, before)
 
 
-def _write_column(column: Column, ids: IntArray, vector: Vector) -> int:
+def _write_column(
+    columns: Properties, key: int, ids: IntArray, vector: Vector, *, fresh: bool = False
+) -> int:
     """Set or remove distinct cells, and return the number of properties set or removed."""
-    null = vector.null_mask()
-    if not null.any():
-        column.write(pieces(ids), vector)
-        return len(ids)
-    removed = column.clear(pieces(ids[null]))
-    kept = ~null
-    ids = ids[kept]
-    if len(ids):
-        column.write(pieces(ids), vector.take(kept))
+    removed = 0
+    if vector.valid is not None or not (vector.typed or all(vector.data.tolist())):
+        null = vector.null_mask()
+        removed = 0 if fresh else columns.clear(key, ids[null])
+        ids, vector = ids[~null], vector.take(~null)
+    columns.write(key, ids, vector, fresh=fresh)
     return removed + len(ids)
 
 
@@ -192,7 +188,7 @@ def _add_label(root: IndexReads, op: AddLabel, counters: Counters) -> None:
     if not len(ids):
         return
     before = entries_before(root, root.schema.by_label.get(op.label, ()), ids)
-    counters.labels_added += root.own_label(root.label_names.ids[op.label]).add(pieces(ids))
+    counters.labels_added += root.own_labels().add(root.label_names.ids[op.label], ids)
     update_entries(root, before)
 
 
@@ -201,7 +197,7 @@ def _remove_label(root: IndexReads, op: RemoveLabel, counters: Counters) -> None
     if number is not None:
         ids = distinct(op.ids)
         before = entries_before(root, root.schema.by_label.get(op.label, ()), ids)
-        counters.labels_removed += root.own_label(number).discard(pieces(ids))
+        counters.labels_removed += root.own_labels().clear(number, ids)
         update_entries(root, before)
 
 
@@ -212,13 +208,9 @@ def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None
         return
     parts = pieces(ids)
     before = entries_before(root, root.schema.ordered_on(NODE), ids)
-    for number, members in enumerate(root.labels_members):
-        if members.count:
-            root.own_label(number).discard(parts)
-    for number, column in enumerate(root.node_columns):
-        if column.chunks:
-            root.own_node_column(number).clear(parts)
-    root.own_alive().discard(parts)
+    root.own_labels().erase(parts)
+    root.own_node_columns().erase(parts)
+    root.own_alive().clear(parts)
     update_entries(root, before)
     counters.nodes_deleted += len(ids)
 
@@ -238,10 +230,8 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     table.write(parts, number, op.sources, op.targets)
     root.own_topology().add(table, number, ids, op.sources, op.targets)
     for key, vector in op.properties.items():
-        column = root.own_relationship_column(key_ids[key])
-        before = column.count
-        column.write(parts, vector, fresh=True)
-        counters.properties_set += column.count - before
+        columns = root.own_relationship_columns()
+        counters.properties_set += _write_column(columns, key_ids[key], ids, vector, fresh=True)
     for index in root.schema.by_type.get(op.type, ()):
         index_created(root, index, op)
 
@@ -255,8 +245,8 @@ def _set_relationship_property(
     if not len(ids):
         return
     before = entries_before(root, root.schema.concerned(op.key, RELATIONSHIP), ids)
-    column = root.own_relationship_column(root.key_names.ids[op.key])
-    counters.properties_set += _write_column(column, ids, vector)
+    columns, key_id = root.own_relationship_columns(), root.key_names.ids[op.key]
+    counters.properties_set += _write_column(columns, key_id, ids, vector)
     update_entries(root, before)
 
 
@@ -277,9 +267,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
     before = entries_before(root, root.schema.ordered_on(RELATIONSHIP), ids)
     table = root.own_table()
     table.erase(parts)
-    for column_number, column in enumerate(root.relationship_columns):
-        if column.chunks:
-            root.own_relationship_column(column_number).clear(parts)
+    root.own_relationship_columns().erase(parts)
     root.own_topology().remove(table, types.astype(np.int64), sources, targets)
     update_entries(root, before)
     counters.relationships_deleted += len(ids)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from rayft.graph.storage.columns import Column
+from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import (
@@ -19,7 +19,6 @@ from rayft.graph.storage.index.upkeep import (
     update_entries,
 )
 from rayft.graph.storage.schema import RELATIONSHIP
-from rayft.graph.storage.single.occupancy import Occupancy
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.storage.writes.entity_changes import (
     LabelAdded,
@@ -46,23 +45,15 @@ def indexes_on(root: IndexReads, labels: tuple[str, ...]) -> Sequence[Index]:
 
 def _put_properties(
     root: IndexReads,
-    own_column: Callable[[int], Column],
+    columns: Properties,
     change: NewNode | NewRelationship,
     counters: Counters,
 ) -> None:
     key_ids = root.key_names.ids
     for key, value in change.properties.items():
         if value is not None:
-            own_column(key_ids[key]).put(change.id, value)
+            columns.put(key_ids[key], change.id, value)
             counters.properties_set += 1
-
-
-def _remove_properties(
-    columns: list[Column], occupancy: Occupancy, own_column: Callable[[int], Column], entity: int
-) -> None:
-    for number in occupancy.at(entity, len(columns)):
-        if columns[number].tag(entity):
-            own_column(number).put(entity, None)
 
 
 def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
@@ -73,8 +64,8 @@ def _create_node(root: IndexReads, change: NewNode, counters: Counters) -> None:
     counters.labels_added += len(change.labels)
     root.own_alive().add_one(node)
     for label in change.labels:
-        root.own_label(root.label_names.ids[label]).add_one(node)
-    _put_properties(root, root.own_node_column, change, counters)
+        root.own_labels().put(root.label_names.ids[label], node, True)
+    _put_properties(root, root.own_node_columns(), change, counters)
     if indexes := indexes_on(root, change.labels):
         enter_new(root, indexes, node, change.properties)
 
@@ -89,40 +80,40 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     table.put(relationship, number, source, target)
     root.own_topology().add_one(table, number, relationship, source, target)
     if change.properties:
-        _put_properties(root, root.own_relationship_column, change, counters)
+        _put_properties(root, root.own_relationship_columns(), change, counters)
         if indexes := root.schema.by_type.get(change.type):
             enter_new(root, indexes, relationship, change.properties)
 
 
 def _set_node_value(root: IndexReads, change: NodeValue, counters: Counters) -> None:
     if change.id in root.alive:
-        column = root.own_node_column(root.key_names.ids[change.key])
-        _set_value(root, column, root.schema.concerned(change.key), change, counters)
+        columns = root.own_node_columns()
+        _set_value(root, columns, root.schema.concerned(change.key), change, counters)
 
 
 def _set_relationship_value(
     root: IndexReads, change: RelationshipValue, counters: Counters
 ) -> None:
     if change.id in root.table:
-        column = root.own_relationship_column(root.key_names.ids[change.key])
-        _set_value(root, column, root.schema.concerned(change.key, RELATIONSHIP), change, counters)
+        columns = root.own_relationship_columns()
+        _set_value(root, columns, root.schema.concerned(change.key, RELATIONSHIP), change, counters)
 
 
 def _set_value(
     root: IndexReads,
-    column: Column,
+    columns: Properties,
     indexes: Sequence[Index],
     change: NodeValue | RelationshipValue,
     counters: Counters,
 ) -> None:
-    value = change.value
+    key, value = root.key_names.ids[change.key], change.value
     if not indexes:
-        counters.properties_set += column.put(change.id, value) or value is not None
+        counters.properties_set += columns.put(key, change.id, value) or value is not None
         return
-    old = column.value(change.id)
+    old = columns[key].value(change.id)
     counters.properties_set += old is not None or value is not None
     if not is_same(old, value):
-        column.put(change.id, value)
+        columns.put(key, change.id, value)
         replace_entries(root, indexes, change.id, change.key, old)
 
 
@@ -130,7 +121,7 @@ def _add_label(root: IndexReads, change: LabelAdded, counters: Counters) -> None
     number = root.label_names.ids[change.label]
     if change.id in root.alive and change.id not in root.labels_members[number]:
         before = entries_before(root, root.schema.by_label.get(change.label, ()), change.id)
-        root.own_label(number).add_one(change.id)
+        root.own_labels().put(number, change.id, True)
         counters.labels_added += 1
         update_entries(root, before)
 
@@ -139,7 +130,7 @@ def _remove_label(root: IndexReads, change: LabelRemoved, counters: Counters) ->
     number = root.label_names.ids.get(change.label)
     if number is not None and change.id in root.labels_members[number]:
         before = entries_before(root, root.schema.by_label.get(change.label, ()), change.id)
-        root.own_label(number).remove_one(change.id)
+        root.own_labels().put(number, change.id, None)
         update_entries(root, before)
         counters.labels_removed += 1
 
@@ -148,13 +139,12 @@ def _delete_node(root: IndexReads, change: NodeDeleted, counters: Counters) -> N
     node = change.id
     if node not in root.alive:
         return
-    for number in root.occupied.labels.at(node, len(root.labels_members)):
-        if node in root.labels_members[number]:
-            indexes = root.schema.by_label.get(root.label_names.names[number], ())
-            before = entries_before(root, indexes, node)
-            root.own_label(number).remove_one(node)
-            update_entries(root, before)
-    _remove_properties(root.node_columns, root.occupied.node_keys, root.own_node_column, node)
+    labels = root.labels_of(node)
+    before = entries_before(root, indexes_on(root, labels), node)
+    for label in labels:
+        root.own_labels().put(root.label_names.ids[label], node, None)
+    update_entries(root, before)
+    root.own_node_columns().erase_one(node)
     root.own_alive().remove_one(node)
     counters.nodes_deleted += 1
 
@@ -169,10 +159,7 @@ def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters
     table = root.own_table()
     table.erase_one(change.id)
     update_entries(root, before)
-    occupancy = root.occupied.relationship_keys
-    _remove_properties(
-        root.relationship_columns, occupancy, root.own_relationship_column, change.id
-    )
+    root.own_relationship_columns().erase_one(change.id)
     root.own_topology().remove_one(table, number, source, target)
     counters.relationships_deleted += 1
 

@@ -72,7 +72,8 @@ def test_an_emptied_graph_holds_next_to_nothing(traced: None) -> None:
             graph.root.node_columns[1].gather(ids)
             graph.root.expand(ids, "out")
         assert count < 300 or graph.root.flat_adjacency("out") is not None
-        graph.run("MATCH (n) DETACH DELETE n")
+        # One value stays, since a column that is emptied ends at once, together with its heap.
+        graph.run("MATCH (n) WHERE id(n) > 0 DETACH DELETE n")
         graph.written = WriteSet()
         return graph
 
@@ -213,7 +214,7 @@ def test_a_column_that_was_written_meanwhile_is_not_replaced_by_its_compacted_fo
     start = root.fork()
     compacted = start.fork()
     for key in ("quiet", "busy"):
-        compacted.own_node_column(root.key_names.ids[key])
+        compacted.own_node_columns().own_array(root.key_names.ids[key])
     write(root, "busy", "new")
     adopt_pieces(root, start, compacted)
     quiet = root.key_names.ids["quiet"]

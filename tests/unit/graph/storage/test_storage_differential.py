@@ -40,6 +40,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
+from tests.sparse_cells import prefer_sparse_cells
 
 VALUES = st.one_of(
     st.none(),
@@ -101,6 +102,7 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch.setattr(chunks, "_LONE_CELLS_MAX", 4)
         self.patch.setattr(groups, "_MERGE_RATIO", 3)
         self.patch.setattr(heaps, "_UNHASHED_MAX", 1)
+        prefer_sparse_cells(self.patch)
         self.store = BlockStore()
         self.ids = IdAllocator(0, 0)
         self.live: list[Pair] = []

@@ -1,0 +1,110 @@
+"""The labels of all nodes (see ``tables.py``). A node that has a label has the cell ``True``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+import numpy as np
+
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.cells.sparse_cells import SparseCells
+from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.cells.tagged_cells import NULL
+from rayft.graph.storage.chunked import CHUNK_BITS, Epoch
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
+
+__all__ = ["Labels", "SparseMembers"]
+
+# The first labels of a graph always have bitmaps, which take one byte each for a node.
+_ALWAYS_DENSE = 16
+# Labels that fit into a number, one a bit.
+_LABEL_BITS = 62
+
+_NO_MEMBERS = Bitmap(Epoch())  # no root has its epoch, so it is never written to
+
+
+class Labels(CellTable[Bitmap]):
+    """The nodes that have each label, by the label's catalog number."""
+
+    __slots__ = ()
+
+    def new_array(self, epoch: Epoch) -> Bitmap:
+        return Bitmap(epoch)
+
+    def _suits_array(self, name: int, number: int, count: int) -> bool:
+        return name < _ALWAYS_DENSE or super()._suits_array(name, number, count)
+
+    def _is_thin(self, name: int) -> bool:
+        return name >= _ALWAYS_DENSE and super()._is_thin(name)
+
+    def __getitem__(self, label: int) -> Bitmap | SparseMembers:
+        """The nodes of one label, to be read until the table is changed."""
+        bitmap, sparse = self.arrays.get(label, _NO_MEMBERS), self.sparse
+        if sparse.totals and sparse.total(label):
+            return SparseMembers(bitmap, sparse, label)
+        return bitmap
+
+    def __iter__(self) -> Iterator[Bitmap | SparseMembers]:
+        return map(self.__getitem__, self.used())
+
+    def add(self, label: int, ids: IntArray) -> int:
+        """Give distinct nodes a label, and return how many did not have it."""
+        return len(ids) - self.write(label, ids, Vector.constant(True, len(ids)))
+
+    def of_one(self, node: int, texts: Sequence[str]) -> tuple[str, ...]:
+        """The labels of one node in the order of the catalog, which has their ``texts``."""
+        bitmaps, dense = self.arrays, self.dense_in(node >> CHUNK_BITS)
+        if self.sparse.totals and (row := self.sparse.row(node)):
+            labels = sorted([*row, *[label for label in dense if node in bitmaps[label]]])
+            return tuple([texts[label] for label in labels])
+        return tuple([texts[label] for label in dense if node in bitmaps[label]])
+
+    def sets(self, ids: IntArray, texts: Sequence[str]) -> tuple[IntArray, list[tuple[str, ...]]]:
+        """Which set of labels each node has, and those sets."""
+        (dense, _), *others = self._dense_groups(ids)
+        if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(ids), None):
+            known: dict[tuple[str, ...], int] = {}
+            sets = map(tuple, self.name_lists(ids, texts))
+            places = [known.setdefault(labels, len(known)) for labels in sets]
+            return np.array(places, dtype=np.int64), list(known)
+        bits: IntArray = np.zeros(len(ids), dtype=np.int64)
+        for label in dense:
+            bits = 2 * bits + self.arrays[label].mask(ids)
+        _, first, numbers = np.unique(bits, return_index=True, return_inverse=True)
+        return numbers, [self.of_one(node, texts) for node in ids[first].tolist()]
+
+
+class SparseMembers:
+    """The reads of a ``Bitmap`` for a label that is sparse in some chunks, or in all."""
+
+    __slots__ = ("_bitmap", "_label", "_sparse")
+
+    def __init__(self, bitmap: Bitmap, sparse: SparseCells, label: int) -> None:
+        self._bitmap, self._sparse, self._label = bitmap, sparse, label
+
+    @property
+    def count(self) -> int:
+        return self._bitmap.count + self._sparse.total(self._label)
+
+    def __contains__(self, node: int) -> bool:
+        if node >> CHUNK_BITS in self._bitmap.chunks:
+            return node in self._bitmap
+        return self._sparse.cell(self._label, node)[0] != NULL
+
+    def mask(self, ids: IntArray) -> BoolArray:
+        held: BoolArray = self._sparse.gather(self._label, ids)[0] != NULL
+        return held | self._bitmap.mask(ids) if self._bitmap.count else held
+
+    def scan(self, start: int, limit: int) -> tuple[IntArray, int | None]:
+        listed = self._sparse.listed(self._label).ids
+        ids = listed[listed.searchsorted(start) :][: limit + 1]
+        if self._bitmap.count:
+            dense = self._bitmap.scan(start, limit + 1)[0]
+            ids = np.sort(np.concatenate([ids, dense]), kind="stable")
+        return ids[:limit].copy(), ids.item(limit) if len(ids) > limit else None
+
+    def spread(self, limit: int) -> IntArray:
+        listed, dense = self._sparse.listed(self._label).ids, self._bitmap.spread(limit)
+        step = self._bitmap.count // len(dense) if len(dense) else 1
+        ids = np.sort(np.concatenate([listed[::step], dense]))
+        return ids[:: -(-len(ids) // limit)]

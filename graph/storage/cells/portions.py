@@ -1,0 +1,46 @@
+"""Cuts work on the values of a heap into portions by their bytes, without decoding them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import pairwise
+from operator import length_hint
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["PORTION_BYTES", "peeked", "portions", "sizes_of"]
+
+# A portion ends with the value that makes it larger than this.
+PORTION_BYTES = 2 * 1024 * 1024
+
+
+def sizes_of(heap: Heap, numbers: IntArray) -> IntArray:
+    """Estimate the bytes of some values. Number 0 has none.
+
+    A stored value counts as the average of its page, and any other as its length.
+    """
+    blocks, sizes = heap.adopted, np.zeros(len(numbers), dtype=np.int64)
+    if blocks.pages:
+        firsts = np.array([page.first for page in blocks.pages])
+        averages = np.array([0, *[page.size // page.count for page in blocks.pages]])
+        sizes = averages[firsts.searchsorted(numbers, "right")]
+    if len(rows := np.flatnonzero(numbers >= blocks.count)):
+        lengths = map(length_hint, heap.peek(numbers[rows]).tolist())
+        sizes[rows] = np.fromiter(lengths, np.int64, len(rows))
+    return sizes
+
+
+def portions(sizes: IntArray) -> list[slice]:
+    """Cut consecutive values of these sizes into portions. There is always at least one."""
+    cuts = np.flatnonzero(np.diff((sizes.cumsum() - sizes) // PORTION_BYTES)) + 1
+    return [slice(*span) for span in pairwise([0, *cuts.tolist(), len(sizes)])]
+
+
+def peeked(heap: Heap, numbers: IntArray) -> Iterator[list[Any]]:
+    """Yield the values with these numbers, a portion at a time."""
+    for part in portions(sizes_of(heap, numbers)) if len(numbers) else ():
+        yield heap.peek(numbers[part]).tolist()

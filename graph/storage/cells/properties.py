@@ -1,0 +1,183 @@
+"""The properties of all nodes, or of all relationships (see ``tables.py``)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from heapq import merge
+from operator import itemgetter
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.storage.cells.sparse_cells import SparseCells
+from rayft.graph.storage.cells.tables import CellTable, by_row
+from rayft.graph.storage.cells.tagged_cells import (
+    FLOAT,
+    NULL,
+    OBJECT,
+    STRING,
+    TAG_OF_TYPE,
+    TaggedCells,
+)
+from rayft.graph.storage.chunked import CHUNK_BITS, Chunked, Epoch, pieces
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.value_codes import Coded
+from rayft.graph.values.vector import IntArray, Kind, Vector
+
+__all__ = ["Properties", "SparseColumn"]
+
+_NO_VALUES = Column(Epoch())  # no root has its epoch, so it is never written to
+
+
+class Properties(CellTable[Column]):
+    """The values of entities by the catalog numbers of their keys."""
+
+    __slots__ = ()
+
+    def new_array(self, epoch: Epoch) -> Column:
+        return Column(epoch)
+
+    def __getitem__(self, key: int) -> Column | SparseColumn:
+        """The values of one key, to be read until the table is changed."""
+        column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
+        return SparseColumn(column, sparse, key) if sparse.totals and sparse.total(key) else column
+
+    def __iter__(self) -> Iterator[Column | SparseColumn]:
+        return map(self.__getitem__, self.used())
+
+    def heap_owners(self) -> list[TaggedCells]:
+        """The parts of the table that have a heap each."""
+        return [*self.arrays.values(), self.sparse]
+
+    def of_one(self, owner: int, texts: Sequence[str]) -> dict[str, Any]:
+        """All properties of one entity in the order of the catalog, which has the keys' texts."""
+        columns, dense = self.arrays, self.dense_in(owner >> CHUNK_BITS)
+        if not self.sparse.totals or not (row := self.sparse.row(owner)):
+            return {
+                texts[key]: value
+                for key in dense
+                if (value := columns[key].value(owner)) is not None
+            }
+        values = {key: self.sparse.value_of(*cell) for key, cell in row.items()}
+        for key in dense:
+            if (value := columns[key].value(owner)) is not None:
+                values[key] = value
+        return {texts[key]: values[key] for key in sorted(values)}
+
+    def of_many(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
+        """The same as ``of_one`` for each of ``ids``."""
+        decode = self.sparse.decode
+        parts = [
+            (rows, keys, decode(tags, cells)) for rows, keys, tags, cells in self.sparse.rows(ids)
+        ]
+        if not parts:
+            return self._of_columns(ids, texts)
+        for dense, rows in self._dense_groups(ids):
+            some = ids[rows]
+            for key in dense:
+                tags, cells = self.arrays[key].gather(some)
+                if len(held := tags.nonzero()[0]):
+                    values = self.arrays[key].decode(tags[held], cells[held])
+                    parts.append((rows[held], np.full(len(held), key), values))
+        rows, keys, values = map(np.concatenate, zip(*parts, strict=True))
+        order, spans = by_row(rows, keys, len(ids))
+        names = map(texts.__getitem__, keys[order].tolist())
+        items = list(zip(names, values[order].tolist(), strict=True))
+        return [dict(items[start:stop]) for start, stop in spans]
+
+    def texts(self, ids: IntArray, texts: Sequence[str]) -> Iterator[tuple[str, list[Any]]]:
+        """Yield each key of which ``ids`` may have strings or lists, with their values.
+
+        Embeddings in columns stay packed.
+        """
+        for key in distinct(self.held(ids)[1]).tolist():
+            column = self[key]
+            if isinstance(column, SparseColumn) or column.counts[STRING]:
+                yield texts[key], column.vector(ids).to_list()
+            elif column.counts[OBJECT]:
+                yield texts[key], column.stored(ids)
+
+    def _of_columns(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
+        result: list[dict[str, Any]] = [{} for _ in range(len(ids))]
+        for keys, rows in self._dense_groups(ids):
+            some, maps = ids[rows], list(map(result.__getitem__, rows.tolist()))
+            for key in keys:
+                text, values = texts[key], self.arrays[key].vector(some).to_list()
+                for properties, value in zip(maps, values, strict=True):
+                    if value is not None:
+                        properties[text] = value
+        return result
+
+
+class SparseColumn:
+    """The reads of a ``Column`` for a key that is sparse in some chunks, or in all."""
+
+    __slots__ = ("_column", "_key", "_sparse")
+
+    def __init__(self, column: Column, sparse: SparseCells, key: int) -> None:
+        self._column, self._sparse, self._key = column, sparse, key
+
+    @property
+    def count(self) -> int:
+        return self._column.count + self._sparse.total(self._key)
+
+    def value(self, owner: int) -> Any:
+        if owner >> CHUNK_BITS in self._column.chunks:
+            return self._column.value(owner)
+        tag, cell = self._sparse.cell(self._key, owner)
+        return self._sparse.value_of(tag, cell) if tag else None
+
+    def vector(self, ids: IntArray) -> Vector:
+        if len(ids) == 1:
+            return Vector.from_values([self.value(ids.item(0))])
+        column = self._column
+        tags, cells = self._sparse.gather(self._key, ids)
+        held = tags != NULL
+        if not held.any():
+            return column.vector(ids) if column.chunks else Vector.nulls(Kind.OBJECT, len(ids))
+        if column.chunks:
+            dense_tags, dense_cells = column.span(ids) or column.gather(ids)
+            if dense_tags.any():
+                rows, order = held.nonzero()[0], np.arange(len(ids))
+                order[rows] = np.arange(len(ids), len(ids) + len(rows))
+                sparse = self._sparse.vector_of(tags[rows], cells[rows])
+                both = Vector.concat([column.vector_of(dense_tags, dense_cells), sparse])
+                found = both.take(order)
+                is_whole = found.valid is not None and found.valid.all()
+                return Vector(found.kind, found.data) if is_whole else found
+        return self._sparse.vector_of(tags, cells)
+
+    def stored(self, ids: IntArray) -> list[Any]:
+        found = self._column.stored(ids) if self._column.chunks else [None] * len(ids)
+        tags, cells = self._sparse.gather(self._key, ids)
+        rows = np.flatnonzero(tags == OBJECT)
+        for row, value in zip(
+            rows.tolist(), self._sparse.heap.values.take(cells[rows]), strict=True
+        ):
+            found[row] = value
+        return found
+
+    def coded(self, ids: IntArray) -> Coded | None:
+        if not self._column.chunks or self._sparse.gather(self._key, ids)[0].any():
+            return None
+        return self._column.coded(ids)
+
+    def counted(self, members: Chunked) -> tuple[Vector, IntArray] | None:
+        if not self._column.chunks or members.gather(self._sparse.listed(self._key).ids)[0].any():
+            return None
+        return self._column.counted(members)
+
+    def holders(self, value: int | str) -> Iterator[IntArray] | None:
+        heap, dense = self._sparse.heap, self._column.holders(value)
+        ids, tags, cells = self._sparse.listed(self._key)
+        cell = heap.codes.get(value) if type(value) is str else value
+        if dense is None or heap.retired or (type(value) is int and (tags == FLOAT).any()):
+            return None
+        if cell is None or not len(
+            ids := ids[(cells == cell) & (tags == TAG_OF_TYPE[type(value)])]
+        ):
+            return dense
+        sparse = [(part.chunk, ids[part.rows]) for part in pieces(ids)]
+        by_chunk = merge(zip(self._column.order(), dense, strict=False), sparse, key=itemgetter(0))
+        return map(itemgetter(1), by_chunk)

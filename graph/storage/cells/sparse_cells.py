@@ -1,0 +1,270 @@
+"""The cells of a table that no column or bitmap has, in chunks (``sparse_chunks.py``).
+
+A name takes no object here: only a counter, and 13 bytes for each cell. All names share one heap.
+
+To read one name for many entities means to look into each of their chunks. So the cells of the
+names that were last read in this way are kept as lists, ordered by id. A write marks its chunk in
+the name's list, and the next reader fetches that chunk again.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.storage.cells.sparse_chunks import (
+    NO_CELL,
+    NO_ROWS,
+    Cell,
+    CellArrays,
+    Rows,
+    SparseChunk,
+)
+from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, TagArray, TaggedCells
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Epoch, pieces
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["PAGE_NAMES", "CellList", "SparseCells"]
+
+# The counters of so many names are copied by the first write to one of them in an epoch.
+_PAGE_BITS = 8
+PAGE_NAMES = 1 << _PAGE_BITS
+# Lists are kept for so many names, and while so many chunks of each are out of date.
+_LISTS_MAX = 64
+_STALE_CHUNKS_MAX = 32
+# Up to so many ids are sooner read one by one.
+_FEW_IDS = 32
+# A list is made for a read that touches one of so many chunks.
+_LISTED_CHUNKS_PART = 4
+
+
+class CellList(NamedTuple):
+    """Cells of one name, with the ascending ids of their entities."""
+
+    ids: IntArray
+    tags: TagArray
+    cells: IntArray
+
+
+_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+_NO_LIST = CellList(_NO_IDS, np.empty(0, dtype=np.uint8), _NO_IDS)
+
+
+def _joined(parts: list[CellList]) -> CellList:
+    return CellList(*map(np.concatenate, zip(_NO_LIST, *parts, strict=True)))
+
+
+class SparseCells(TaggedCells):
+    """Cells by entity and name, copied on write by chunk.
+
+    ``totals`` has the number of cells of each name, in pages.
+    """
+
+    def __init__(self, epoch: Epoch) -> None:
+        super().__init__()
+        self.epoch = epoch
+        self.chunks: dict[int, SparseChunk] = {}  # or what stands for it: ``stored/parts.py``
+        self.totals: dict[int, array[int]] = {}
+        self._own_pages: set[int] = set()
+        self._lists: dict[int, tuple[CellList, frozenset[int]]] = {}  # each with its stale chunks
+
+    def copy(self, epoch: Epoch) -> SparseCells:
+        twin = SparseCells.__new__(SparseCells)
+        twin._share_heap(self)
+        twin.epoch, twin.chunks, twin.totals = epoch, self.chunks.copy(), self.totals.copy()
+        twin._own_pages, twin._lists = set(), self._lists.copy()
+        return twin
+
+    # reads
+
+    def total(self, name: int) -> int:
+        """The number of cells of one name."""
+        page = self.totals.get(name >> _PAGE_BITS)
+        return 0 if page is None else page[name % PAGE_NAMES]
+
+    def all_totals(self) -> tuple[IntArray, IntArray]:
+        """The names that have cells, ascending, and how many each has."""
+        totals = np.zeros((max(self.totals, default=-1) + 1, PAGE_NAMES), dtype=np.int64)
+        for number, page in self.totals.items():
+            totals[number] = page
+        names = np.flatnonzero(totals)
+        return names, totals.take(names)
+
+    def cell(self, name: int, owner: int) -> Cell:
+        chunk = self.chunks.get(owner >> CHUNK_BITS)
+        return NO_CELL if chunk is None else chunk.cell(owner & CHUNK_MASK, name)
+
+    def row(self, owner: int) -> dict[int, Cell]:
+        """The cells of one entity by name, in any order."""
+        chunk = self.chunks.get(owner >> CHUNK_BITS)
+        return {} if chunk is None else chunk.row(owner & CHUNK_MASK)
+
+    def rows(self, ids: IntArray) -> Iterator[tuple[IntArray, IntArray, TagArray, IntArray]]:
+        """Yield all cells of some entities in parts: their rows in ``ids``, names, tags, bytes."""
+        if not self.chunks or not len(ids):
+            return
+        every, singles = np.arange(len(ids)), list[tuple[int, int, int, int]]()
+        for number, rows, _, count in pieces(ids):
+            if (chunk := self.chunks.get(number)) is None:
+                continue
+            offsets = ids[rows] & CHUNK_MASK
+            if count <= _FEW_IDS:
+                for row, offset in zip(every[rows].tolist(), offsets.tolist(), strict=True):
+                    singles += [(row, name, *cell) for name, cell in chunk.row(offset).items()]
+                continue
+            arrays = chunk.arrays()
+            positions, counts = arrays.spans(offsets)
+            if (found := arrays.take(positions)).size:
+                names = found.names.astype(np.int64)
+                yield every[rows].repeat(counts), names, found.tags, found.cells
+        if singles:
+            table = np.array(singles, dtype=np.int64).T
+            yield table[0], table[1], table[2].astype(np.uint8), table[3]
+
+    def gather(self, name: int, ids: IntArray) -> tuple[TagArray, IntArray]:
+        """The tags and the cells that ``ids`` have of one name."""
+        if len(ids) <= _FEW_IDS:
+            pairs = np.array([self.cell(name, owner) for owner in ids.tolist()], dtype=np.int64)
+            return pairs.ravel()[0::2].astype(np.uint8), pairs.ravel()[1::2].copy()
+        touched = None if name in self._lists else distinct(ids >> CHUNK_BITS).tolist()
+        if touched is not None and _LISTED_CHUNKS_PART * len(touched) < len(self.chunks):
+            found = self.in_chunks(name, touched)
+        else:
+            found = self.listed(name)
+        tags, cells = np.zeros(len(ids), dtype=np.uint8), np.zeros(len(ids), dtype=np.int64)
+        if len(found.ids):
+            rows = ((ids >= found.ids[0]) & (ids <= found.ids[-1])).nonzero()[0]
+            positions = found.ids.searchsorted(ids[rows])
+            hits = found.ids[positions] == ids[rows]
+            rows, positions = rows[hits], positions[hits]
+            tags[rows], cells[rows] = found.tags[positions], found.cells[positions]
+        return tags, cells
+
+    def in_chunks(self, name: int, numbers: Iterable[int]) -> CellList:
+        """The cells of one name in some chunks, whose numbers ascend."""
+        parts, left = [], self.total(name)
+        for number in numbers:
+            if not left:
+                break
+            chunk = self.chunks.get(number)
+            if chunk is not None and (found := chunk.of_name(name)).size:
+                ids = found.offsets + (number << CHUNK_BITS)
+                parts.append(CellList(ids, found.tags, found.cells))
+                left -= found.size
+        return _joined(parts)
+
+    def listed(self, name: int) -> CellList:
+        """All cells of one name. The arrays must not be written to."""
+        found, stale = self._lists.get(name, (None, ()))
+        if found is None:
+            found = self.in_chunks(name, sorted(self.chunks))
+        elif stale:
+            parts, start = [], 0
+            for number in sorted(stale):
+                bounds = found.ids.searchsorted([number << CHUNK_BITS, number + 1 << CHUNK_BITS])
+                parts.append(found._make([field[start : bounds[0]] for field in found]))
+                parts.append(self.in_chunks(name, [number]))
+                start = bounds[1]
+            found = _joined([*parts, found._make([field[start:] for field in found])])
+        else:
+            return found
+        size_bytes = sum([field.nbytes for field in found])
+        if len(self._lists) >= _LISTS_MAX or not SPARE_MEMORY.has_room(size_bytes):
+            self._lists = {}
+        self._lists[name] = found, frozenset()
+        return found
+
+    # writes (by the root that owns this epoch)
+
+    def put(self, name: int, owner: int, cell: Cell) -> tuple[bool, bool]:
+        """Write one cell. Returns whether there was one before, and whether edits were folded."""
+        number, offset, tag = owner >> CHUNK_BITS, owner & CHUNK_MASK, cell[0]
+        chunk = self.chunks.get(number)
+        old = NO_CELL if chunk is None else chunk.cell(offset, name)
+        if old == cell:
+            return tag != NULL, False
+        if chunk is None:
+            chunk = self.chunks[number] = SparseChunk(self.epoch, NO_ROWS)
+        elif chunk.epoch is not self.epoch:
+            chunk = self.chunks[number] = chunk.copy(self.epoch)
+        chunk.put(offset, name, cell)
+        added = (tag != NULL) - (old[0] != NULL)
+        chunk.size += added
+        self._note(name, number, added)
+        if folds := not chunk.size or chunk.edit_count >= chunk.edits_max:
+            self._set_chunk(number, chunk.arrays())
+        self._count_change(old[0], tag)
+        return old[0] != NULL, folds
+
+    def takes_singly(self, number: int, count: int) -> bool:
+        """Whether so many cells of a chunk are sooner written by ``put`` than by ``merge``."""
+        chunk = self.chunks.get(number)
+        return count < (_FEW_IDS if chunk is None else chunk.edits_max // 2)
+
+    def merge(self, number: int, changes: CellArrays) -> int:
+        """Write many cells of one chunk, of which nulls remove. Returns how many there were."""
+        chunk = self.chunks.get(number) or SparseChunk(None, NO_ROWS)
+        arrays = chunk.arrays()
+        positions = arrays.find(changes.places)
+        old, new = arrays.take(positions[positions >= 0]), changes.take(changes.tags != NULL)
+        if old.size or new.size:
+            self._set_chunk(number, arrays.changed(changes))
+            self._count(number, old, -1)
+            self._count(number, new, 1)
+        if new.size:
+            self._sweep()
+        return old.size
+
+    def remove(self, number: int, cells: CellArrays) -> None:
+        """Remove some cells of one chunk."""
+        self.merge(number, cells._replace(tags=np.zeros_like(cells.tags)))
+
+    def _set_chunk(self, number: int, arrays: CellArrays) -> None:
+        if arrays.size:
+            self.chunks[number] = SparseChunk(self.epoch, Rows(arrays))
+        else:
+            del self.chunks[number]
+
+    def _count(self, number: int, cells: CellArrays, sign: int) -> None:
+        """Account for cells that a chunk has gained (1) or lost (-1)."""
+        if not cells.size:
+            return
+        by_tag = np.bincount(cells.tags, minlength=TAGS).tolist()
+        self.counts = [had + sign * more for had, more in zip(self.counts, by_tag, strict=True)]
+        if sign < 0:
+            self._lost += by_tag[STRING] + by_tag[OBJECT]
+        names, counts = np.unique(cells.names, return_counts=True)
+        for name, count in zip(names.tolist(), counts.tolist(), strict=True):
+            self._note(name, number, sign * count)
+
+    def _note(self, name: int, number: int, added: int) -> None:
+        """Account for a write to a name's cells in one chunk."""
+        if added:
+            page = name >> _PAGE_BITS
+            if page not in self._own_pages:
+                self.totals[page] = array("q", self.totals.get(page) or bytes(8 * PAGE_NAMES))
+                self._own_pages.add(page)
+            self.totals[page][name % PAGE_NAMES] += added
+        if name in self._lists:
+            found, stale = self._lists.pop(name)
+            if len(stale) < _STALE_CHUNKS_MAX:
+                self._lists[name] = found, stale | {number}
+
+    def _all_cells(self) -> Iterator[tuple[TagArray, IntArray]]:
+        for chunk in list(self.chunks.values()):
+            arrays = chunk.arrays()
+            yield arrays.tags, arrays.cells
+
+    def _renumber(self, numbers: IntArray) -> None:
+        self._lists = {}
+        for number, chunk in list(self.chunks.items()):
+            arrays = chunk.arrays()
+            rows, cells = np.flatnonzero(arrays.tags >= STRING), arrays.cells.copy()
+            if rows.size or chunk.edit_count:  # an edit may hide a number of the old heap
+                cells[rows] = numbers[cells[rows]]
+                self._set_chunk(number, arrays._replace(cells=cells))

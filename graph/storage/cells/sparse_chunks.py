@@ -1,0 +1,275 @@
+"""The cells of all rare names in one chunk of 4,096 ids, ordered by entity.
+
+A *name* is the catalog number of a key or a label. A cell's *place* is its entity's offset in the
+chunk and then its name, in one number. ``Rows`` has the places in ascending order, so the cells of
+one entity lie together and are found by bisection. A cell takes 13 bytes.
+
+``Rows`` never change. A ``SparseChunk`` keeps recent writes beside them in dictionaries, and folds
+those into new rows when they have become many.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Hashable
+from typing import Any, NamedTuple
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.limits import CATALOG_NAMES_MAX
+from rayft.graph.storage.cells.tagged_cells import NULL, TAGS, TagArray
+from rayft.graph.storage.chunked import CHUNK_IDS, Epoch
+from rayft.graph.storage.stored.blocks import Block, Extent, Source
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["CELL_BYTES", "NO_CELL", "NO_ROWS", "Cell", "CellArrays", "Rows", "SparseChunk"]
+
+CELL_BYTES = 13
+
+_NAME_BITS = 16
+_NAME_MASK = (1 << _NAME_BITS) - 1
+assert CATALOG_NAMES_MAX <= _NAME_MASK
+
+# A chunk keeps so many edits, and one more for each so many cells. A fold copies all cells, so its
+# cost for each edit is then bounded.
+_EDITS_MIN = 64
+_CELLS_PER_EDIT = 128
+
+Cell = tuple[int, int]  # a tag and its eight bytes
+NO_CELL: Cell = (NULL, 0)
+
+
+class CellArrays(NamedTuple):
+    """Some cells of one chunk, with distinct places that ascend."""
+
+    places: npt.NDArray[np.uint32]
+    tags: TagArray
+    cells: IntArray
+
+    @staticmethod
+    def of_name(name: int, offsets: IntArray, tags: TagArray, cells: IntArray) -> CellArrays:
+        """The cells of one name at distinct offsets, which may come in any order."""
+        places = (offsets << _NAME_BITS | name).astype(np.uint32)
+        return CellArrays(places, tags, cells).take(places.argsort())
+
+    @staticmethod
+    def parse(data: bytes | memoryview) -> CellArrays | None:
+        """Views of what ``encode`` has returned; None if the bytes are malformed."""
+        size, rest = divmod(len(data), CELL_BYTES)
+        places = np.frombuffer(data[8 * size : 12 * size], np.uint32)
+        tags = np.frombuffer(data[12 * size :], np.uint8)
+        if rest or (places[1:] <= places[:-1]).any():
+            return None
+        if size and (places.item(-1) >> _NAME_BITS >= CHUNK_IDS or tags.max() >= TAGS):
+            return None
+        return CellArrays(places, tags, np.frombuffer(data[: 8 * size], np.int64))
+
+    def encode(self) -> bytes:
+        return b"".join([self.cells.data, self.places.data, self.tags.data])
+
+    @property
+    def size(self) -> int:
+        return len(self.places)
+
+    @property
+    def names(self) -> npt.NDArray[np.uint16]:
+        return self.places.astype(np.uint16)
+
+    @property
+    def offsets(self) -> IntArray:
+        return (self.places >> _NAME_BITS).astype(np.int64)
+
+    def take(self, rows: Any) -> CellArrays:
+        """The cells at some positions, or where a mask is true."""
+        return CellArrays(self.places[rows], self.tags[rows], self.cells[rows])
+
+    def find(self, places: npt.NDArray[np.uint32]) -> IntArray:
+        """The position of the cell at each of ``places``, or -1."""
+        if not self.size:
+            return np.full(len(places), -1)
+        found = self.places.searchsorted(places)
+        return np.where(self.places.take(found, mode="clip") == places, found, -1)
+
+    def spans(self, offsets: IntArray) -> tuple[IntArray, IntArray]:
+        """The positions of the cells of some entities, end to end, and how many each one has."""
+        firsts = (offsets << _NAME_BITS).astype(np.uint32)
+        starts = self.places.searchsorted(firsts)
+        counts = self.places.searchsorted(firsts + np.uint32(1 << _NAME_BITS)) - starts
+        shifts = np.repeat(starts - (counts.cumsum() - counts), counts)
+        return shifts + np.arange(len(shifts)), counts
+
+    def changed(self, changes: CellArrays) -> CellArrays:
+        """These cells with others put in, among which a null removes a cell."""
+        old, replaced = self, self.find(changes.places)
+        if (replaced >= 0).any():
+            old = self.without(replaced[replaced >= 0])
+        new = changes.take(changes.tags != NULL)
+        positions = old.places.searchsorted(new.places) + np.arange(new.size)
+        are_old = np.ones(old.size + new.size, dtype=np.bool_)
+        are_old[positions] = False
+        fields: list[Any] = [np.empty(len(are_old), field.dtype) for field in old]
+        for field, of_old, of_new in zip(fields, old, new, strict=True):
+            field[are_old], field[positions] = of_old, of_new
+        return CellArrays(*fields)
+
+    def without(self, positions: IntArray) -> CellArrays:
+        kept = np.ones(self.size, dtype=np.bool_)
+        kept[positions] = False
+        return self.take(kept)
+
+
+def _arrays_of(cells: list[tuple[int, int, int]]) -> CellArrays:
+    """Arrays of some cells, each of which is its place, its tag and its eight bytes."""
+    places, tags, values = zip(*cells, strict=True) if cells else ((), (), ())
+    found = CellArrays(
+        np.array(places, np.uint32), np.array(tags, np.uint8), np.array(values, np.int64)
+    )
+    return found.take(found.places.argsort())
+
+
+class Rows:
+    """``size`` cells that never change, in the heap or in ``block``.
+
+    ``extent`` is where they lie if they are not in the heap.
+    """
+
+    __slots__ = ("__weakref__", "_loaded", "block", "extent", "size")
+
+    def __init__(self, arrays: CellArrays) -> None:
+        self._loaded: tuple[CellArrays, list[Any]] | None = arrays, [each.data for each in arrays]
+        self.size = arrays.size
+        self.block: Block | None = None
+        self.extent: Extent | None = None
+
+    @staticmethod
+    def in_block(block: Block, size: int) -> Rows:
+        """Rows whose block has not been read."""
+        rows = Rows(NO_ROWS.load()[0])
+        rows.block, rows.extent, rows.size, rows._loaded = block, block.extent, size, None
+        return rows
+
+    def load(self) -> tuple[CellArrays, list[Any]]:
+        """The arrays, and memoryviews of them. Raises ``CorruptionError``."""
+        loaded = self._loaded
+        if loaded is None:
+            assert self.block is not None and self.extent is not None
+            arrays = CellArrays.parse(self.extent.read())
+            if arrays is None or arrays.size != self.size:
+                raise self.block.malformed()
+            loaded = self._loaded = arrays, [each.data for each in arrays]
+        return loaded
+
+    def adopt(self, source: Source) -> None:
+        """Read the cells from their block from now on, if ``source`` has that."""
+        block = self.block
+        if block is not None and block.locate(source) and self.extent is not block.extent:
+            self.extent, self._loaded = block.extent, None
+
+
+NO_ROWS = Rows(_arrays_of([]))
+
+
+class SparseChunk:
+    """Rows, and the edits that have not been folded into them. Only ``epoch`` may write.
+
+    ``size`` is the number of cells that are not null. ``counts`` is as in a ``CellChunk``, and
+    ``stored`` has the patch and the heap with which an unchanged chunk was opened. ``digests`` is
+    kept by ``digest.py``; unless ``is_hashed``, it is out of date for the names that have edits.
+    """
+
+    __slots__ = (
+        "__weakref__",
+        "_edits",
+        "counts",
+        "digests",
+        "edit_count",
+        "epoch",
+        "is_hashed",
+        "rows",
+        "size",
+        "stored",
+    )
+
+    def __init__(self, epoch: Epoch | None, rows: Rows) -> None:
+        self.epoch, self.rows, self.size = epoch, rows, rows.size
+        # By offset and name. Copies share the inner dictionaries, so those are replaced.
+        self._edits: dict[int, dict[int, Cell]] = {}
+        self.edit_count = 0
+        self.counts: Any = None
+        self.digests: Any = None
+        self.is_hashed = False
+        self.stored: tuple[bytes, Hashable] | None = None
+
+    @staticmethod
+    def with_edits(rows: Rows, edits: CellArrays, size: int) -> SparseChunk:
+        """The chunk of which ``edits()`` has returned these. The rows are not read."""
+        chunk = SparseChunk(None, rows)
+        for place, tag, cell in zip(*[field.tolist() for field in edits], strict=True):
+            chunk._edits.setdefault(place >> _NAME_BITS, {})[place & _NAME_MASK] = tag, cell
+        chunk.size, chunk.edit_count = size, edits.size
+        return chunk
+
+    def copy(self, epoch: Epoch) -> SparseChunk:
+        twin = SparseChunk(epoch, self.rows)
+        twin._edits, twin.edit_count, twin.size = self._edits.copy(), self.edit_count, self.size
+        twin.digests = self.digests
+        return twin
+
+    @property
+    def edits_max(self) -> int:
+        """The number of edits at which they are folded into the rows."""
+        return _EDITS_MIN + self.rows.size // _CELLS_PER_EDIT
+
+    def cell(self, offset: int, name: int) -> Cell:
+        """One cell, which is ``NO_CELL`` if the entity does not have the name."""
+        edited = self._edits.get(offset)
+        if edited is not None and name in edited:
+            return edited[name]
+        places, tags, cells = self.rows.load()[1]
+        place = offset << _NAME_BITS | name
+        at = bisect_left(places, place)
+        return (tags[at], cells[at]) if at < len(places) and places[at] == place else NO_CELL
+
+    def row(self, offset: int) -> dict[int, Cell]:
+        """The cells of one entity by name, in any order."""
+        places, tags, cells = self.rows.load()[1]
+        start = bisect_left(places, offset << _NAME_BITS)
+        stop = bisect_left(places, offset + 1 << _NAME_BITS, start)
+        row = {places[at] & _NAME_MASK: (tags[at], cells[at]) for at in range(start, stop)}
+        if (edited := self._edits.get(offset)) is None:
+            return row
+        return {name: cell for name, cell in (row | edited).items() if cell[0]}
+
+    def edits(self) -> CellArrays:
+        """The cells that were written since the last fold. A null stands for a removed one."""
+        return _arrays_of(
+            [
+                (offset << _NAME_BITS | name, tag, cell)
+                for offset, row in self._edits.items()
+                for name, (tag, cell) in row.items()
+            ]
+        )
+
+    def arrays(self) -> CellArrays:
+        """All cells, with the edits applied."""
+        arrays = self.rows.load()[0]
+        return arrays.changed(self.edits()) if self._edits else arrays
+
+    def of_name(self, name: int) -> CellArrays:
+        """The cells of one name."""
+        arrays = self.rows.load()[0]
+        found = arrays.take((arrays.names == name).nonzero()[0])
+        edited = [
+            (offset << _NAME_BITS | name, *row[name])
+            for offset, row in self._edits.items()
+            if name in row
+        ]
+        return found.changed(_arrays_of(edited)) if edited else found
+
+    def put(self, offset: int, name: int, cell: Cell) -> None:
+        """Write one cell. The caller keeps ``size``."""
+        edited = self._edits.get(offset)
+        self._edits[offset] = {name: cell} if edited is None else {**edited, name: cell}
+        self.edit_count += edited is None or name not in edited
+        self.counts, self.is_hashed = None, False

@@ -1,0 +1,417 @@
+"""A table of cells by entity and name: what properties and labels have in common.
+
+In each chunk of 4,096 ids a name is *dense* or *sparse*. A dense name has a chunk in an array
+of its own, a column or a bitmap. The cells of all other names lie together, ordered by entity
+(``sparse_cells.py``). So an entity's cells are in a few arrays and one row. A name that is dense
+nowhere has no object at all.
+
+A name becomes dense in a chunk when an eighth of the chunk's ids have it, or earlier if that is
+likely to happen (``_suits_array``). Compaction makes the names of thin arrays sparse again. Where a
+cell lies thus depends on the history, and may differ between servers. No result depends on it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, MutableMapping, Sequence
+from itertools import pairwise
+from typing import Any, Generic, Self, TypeVar
+
+import numpy as np
+
+from rayft.graph.storage.bitmaps import Bitmap, scan_chunks
+from rayft.graph.storage.cells.sparse_cells import SparseCells
+from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, CellArrays
+from rayft.graph.storage.cells.tagged_cells import encode_vector
+from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Epoch, Piece, pieces
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.layered import forked
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["DENSE_CELLS_MIN", "CellTable", "by_name", "by_row"]
+
+DENSE_CELLS_MIN = CHUNK_IDS // 8
+# While a table has fewer dense chunks than this, so many names of a chunk are dense at once. That
+# takes up to 2.4 MB, and a small graph of the usual kind has nothing but arrays.
+_FREE_CHUNKS = 64
+_FREE_NAMES = 32
+# So many names of a chunk may be dense because they are frequent in the graph as a whole.
+_EXPECTED_NAMES = 16
+# An array with fewer cells for each of its chunks is thin.
+_THIN_CELLS = DENSE_CELLS_MIN // 4
+# Up to so many cells of a name that has no array are written without NumPy.
+_FEW_CELLS = 32
+
+_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+_NO_CELLS = SparseCells(Epoch())  # no root has its epoch, so it is never written to
+
+Dense = TypeVar("Dense", Column, Bitmap)
+
+
+class CellTable(Generic[Dense]):
+    """Cells by entity and name, copied on write. ``arrays`` has no empty array."""
+
+    __slots__ = ("_dense", "_owns_dense", "arrays", "epoch", "sparse")
+
+    def __init__(self, epoch: Epoch) -> None:
+        self.epoch = epoch
+        self.arrays: MutableMapping[int, Dense] = {}
+        self.sparse = _NO_CELLS
+        self._dense: _DenseNames | None = None  # it is made at its first use
+        self._owns_dense = False
+
+    def copy(self, epoch: Epoch) -> Self:
+        twin = type(self)(epoch)
+        twin.arrays, twin.sparse, twin._dense = forked(self.arrays), self.sparse, self._dense
+        return twin
+
+    def new_array(self, epoch: Epoch) -> Dense:
+        """An empty array of the table's kind."""
+        raise NotImplementedError
+
+    # reads
+
+    def count(self, name: int) -> int:
+        """The number of entities that have a name."""
+        array = self.arrays.get(name)
+        return self.sparse.total(name) + (0 if array is None else array.count)
+
+    def used(self) -> list[int]:
+        """The names that some entity has, ascending."""
+        return sorted({*self.arrays, *self.sparse.all_totals()[0].tolist()})
+
+    def dense_in(self, number: int) -> tuple[int, ...]:
+        """The names that are dense in a chunk, ascending."""
+        return (self._dense or self._index_arrays()).by_chunk.get(number, ())
+
+    def _index_arrays(self) -> _DenseNames:
+        by_chunk: dict[int, list[int]] = {}
+        for name in sorted(self.arrays):
+            for number in self.arrays[name].chunks:
+                by_chunk.setdefault(number, []).append(name)
+        shared = {names: names for names in map(tuple, by_chunk.values())}
+        dense = self._dense = _DenseNames(
+            {number: shared[tuple(names)] for number, names in by_chunk.items()},
+            sum(map(len, by_chunk.values())),
+        )
+        return dense
+
+    def _dense_groups(self, ids: IntArray) -> list[tuple[Sequence[int], IntArray]]:
+        """Divide the rows of ``ids`` into groups, each with the arrays that may have its cells."""
+        every = np.arange(len(ids))
+        if len(self.arrays) <= _EXPECTED_NAMES or not len(ids):
+            return [(sorted(self.arrays), every)]
+        groups: dict[tuple[int, ...], list[IntArray]] = {}
+        for number, rows, _, _ in pieces(ids):
+            groups.setdefault(self.dense_in(number), []).append(every[rows])
+        names = sorted(set().union(*groups))
+        if len(names) <= 2 * max(map(len, groups)):
+            return [(names, every)]
+        return [(some, np.concatenate(rows)) for some, rows in groups.items()]
+
+    def held(self, ids: IntArray) -> tuple[IntArray, IntArray]:
+        """The row in ``ids`` and the name of each cell that these entities have, in any order."""
+        parts = [(_NO_IDS, _NO_IDS), *[part[:2] for part in self.sparse.rows(ids)]]
+        for names, rows in self._dense_groups(ids):
+            some = ids[rows]
+            for name in names:
+                found = rows[self.arrays[name].gather(some)[0] != 0]
+                parts.append((found, np.full(len(found), name)))
+        all_rows, all_names = map(np.concatenate, zip(*parts, strict=True))
+        return all_rows, all_names
+
+    def name_lists(self, ids: IntArray, texts: Sequence[str]) -> list[list[str]]:
+        """The names of each entity in the order of the catalog, which has their ``texts``."""
+        rows, names = self.held(ids)
+        order, spans = by_row(rows, names, len(ids))
+        listed = list(map(texts.__getitem__, names[order].tolist()))
+        return [listed[start:stop] for start, stop in spans]
+
+    def as_array(self, name: int) -> Dense:
+        """An array with all cells of a name, as older formats have it. It is not to be changed."""
+        array = self.arrays.get(name)
+        if array is not None and not self.sparse.total(name):
+            return array
+        array = self.new_array(Epoch()) if array is None else array.copy(Epoch())
+        ids, tags, cells = self.sparse.in_chunks(name, sorted(self.sparse.chunks))
+        if len(ids):
+            array.write(pieces(ids), self.sparse.vector_of(tags, cells), fresh=True)
+        return array
+
+    def memory_bytes(self) -> int:
+        """The bytes of all cells without their heaps, shared and mapped ones included."""
+        dense = sum([array.memory_bytes() for array in self.arrays.values()])
+        return dense + CELL_BYTES * self.sparse.count
+
+    def chunk_bytes(self, number: int) -> int:
+        """The same for the cells of one chunk."""
+        dense, chunk = self.dense_in(number), self.sparse.chunks.get(number)
+        size = len(dense) * self.arrays[dense[0]].chunk_bytes if dense else 0
+        return size + (0 if chunk is None else CELL_BYTES * chunk.size)
+
+    # writes (by the root that owns this table's epoch)
+
+    def own_array(self, name: int) -> Dense:
+        """The array of a name for writing. Only the table may add or drop its chunks."""
+        array = self.arrays.get(name)
+        if array is None:
+            array = self.arrays[name] = self.new_array(self.epoch)
+        elif array.epoch is not self.epoch:
+            array = self.arrays[name] = array.copy(self.epoch)
+        return array
+
+    def array_to_load(self, name: int) -> Dense:
+        """The array of a name, to which the reader of a stored form is about to add chunks."""
+        self._dense = None
+        return self.own_array(name)
+
+    def own_sparse(self) -> SparseCells:
+        sparse = self.sparse
+        if sparse.epoch is not self.epoch:
+            is_new = sparse is _NO_CELLS  # other graphs must not share its heap
+            sparse = self.sparse = SparseCells(self.epoch) if is_new else sparse.copy(self.epoch)
+        return sparse
+
+    def put(self, name: int, owner: int, value: Any) -> bool:
+        """Set one cell, or remove it with None. Returns whether there was one before."""
+        number, array = owner >> CHUNK_BITS, self.arrays.get(name)
+        if array is None or number not in array.chunks:
+            if value is None or not self._suits_array(name, number, 1):
+                return self._put_sparse(name, owner, value)
+            self._make_dense(number, [name])
+            array = self.arrays[name]
+        elif array.epoch is not self.epoch:
+            array = self.arrays[name] = array.copy(self.epoch)
+        had = array.put(owner, value)
+        if value is None and number not in array.chunks:
+            self._forget_dropped(name, [number])
+        return had
+
+    def _put_sparse(self, name: int, owner: int, value: Any) -> bool:
+        if value is None and not self.sparse.total(name):
+            return False
+        sparse = self.own_sparse()
+        had, has_folded = sparse.put(name, owner, sparse.cell_of(value))
+        if has_folded:
+            self._promote(owner >> CHUNK_BITS)
+        return had
+
+    def write(self, name: int, ids: IntArray, values: Vector, *, fresh: bool = False) -> int:
+        """Set one name's cells of distinct ids to values that are not null.
+
+        Returns how many had a cell before. ``fresh`` promises that none had one.
+        """
+        array = self.arrays.get(name)
+        if not len(ids) or (array is None and len(ids) <= _FEW_CELLS):
+            return self._put_each(name, ids, values)
+        parts, sparse = pieces(ids), []
+        average = len(ids) // len(parts)
+        for part in parts:
+            if array is None or part.chunk not in array.chunks:
+                if self._suits_array(name, part.chunk, max(part.length, average)):
+                    self._make_dense(part.chunk, [name])
+                else:
+                    sparse.append(part)
+        had = 0
+        if sparse:
+            is_dense = np.ones(len(ids), dtype=np.bool_)
+            for number, rows, _, _ in sparse:
+                had += self._write_sparse(name, number, ids[rows], values.take(rows))
+                is_dense[rows] = False
+            if len(sparse) == len(parts):
+                return had
+            parts, values = pieces(ids[is_dense]), values.take(is_dense)
+        return had + self.own_array(name).write(parts, values, fresh=fresh)
+
+    def _put_each(self, name: int, ids: IntArray, values: Vector) -> int:
+        return sum(map(self.put, [name] * len(ids), ids.tolist(), values.to_list()))
+
+    def _write_sparse(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
+        if self.sparse.takes_singly(number, len(ids)):
+            return self._put_each(name, ids, values)
+        had = self._merge(name, number, ids, values)
+        self._promote(number)
+        return had
+
+    def _merge(self, name: int, number: int, ids: IntArray, values: Vector) -> int:
+        sparse = self.own_sparse()
+        tags, cells = encode_vector(values, sparse.heap)
+        tags = np.full(len(ids), tags, dtype=np.uint8)
+        return sparse.merge(number, CellArrays.of_name(name, ids & CHUNK_MASK, tags, cells))
+
+    def clear(self, name: int, ids: IntArray) -> int:
+        """Remove one name's cells of distinct ids, and return how many there were."""
+        if not len(ids):
+            return 0
+        removed = 0
+        if self.sparse.total(name):
+            held = ids[self.sparse.gather(name, ids)[0] != 0]
+            for number, rows, _, count in pieces(held) if len(held) else ():
+                nulls = Vector.constant(None, count)
+                removed += self._write_sparse(name, number, held[rows], nulls)
+        return removed + (self._clear_array(name, pieces(ids)) if name in self.arrays else 0)
+
+    def _clear_array(self, name: int, parts: list[Piece]) -> int:
+        numbers = [part.chunk for part in parts if part.chunk in self.arrays[name].chunks]
+        if not numbers:
+            return 0
+        removed = self.own_array(name).clear(parts)
+        self._forget_dropped(name, numbers)
+        return removed
+
+    def erase_one(self, owner: int) -> None:
+        """Remove all cells of one entity."""
+        for name in self.dense_in(owner >> CHUNK_BITS):
+            if owner in self.arrays[name]:
+                self.put(name, owner, None)
+        for name in self.sparse.row(owner):
+            self.put(name, owner, None)
+
+    def erase(self, parts: list[Piece]) -> None:
+        """Remove all cells of distinct entities."""
+        of_names: dict[int, list[Piece]] = {}
+        for part in parts:
+            for name in self.dense_in(part.chunk):
+                of_names.setdefault(name, []).append(part)
+            if (chunk := self.sparse.chunks.get(part.chunk)) is not None:
+                arrays = chunk.arrays()
+                positions, _ = arrays.spans(np.sort(np.arange(CHUNK_IDS)[part.offsets]))
+                if len(positions):
+                    self.own_sparse().remove(part.chunk, arrays.take(positions))
+        for name, some in of_names.items():
+            self._clear_array(name, some)
+
+    # dense or sparse
+
+    def _suits_array(self, name: int, number: int, count: int) -> bool:
+        """Whether a name should be dense in a chunk in which it is about to get so many cells."""
+        dense = self._dense or self._index_arrays()
+        others = len(dense.by_chunk.get(number, ()))
+        if count >= DENSE_CELLS_MIN or (dense.count < _FREE_CHUNKS and others < _FREE_NAMES):
+            return True
+        array = self.arrays.get(name)
+        if array is None or array.count < DENSE_CELLS_MIN * len(array.chunks):
+            return False
+        if others < _EXPECTED_NAMES:
+            return True
+        before = array.chunks.get(number - 1)
+        return before is not None and int(np.count_nonzero(before.first_array)) >= DENSE_CELLS_MIN
+
+    def _promote(self, number: int) -> None:
+        """Make the names dense that have become frequent in a chunk."""
+        chunk = self.sparse.chunks.get(number)
+        if chunk is not None and chunk.size >= DENSE_CELLS_MIN:
+            frequent = np.flatnonzero(np.bincount(chunk.arrays().names) >= DENSE_CELLS_MIN)
+            if len(frequent):
+                self._make_dense(number, frequent.tolist())
+
+    def _make_dense(self, number: int, names: list[int]) -> None:
+        """Give sparse names a chunk in their arrays, and move their cells there."""
+        self._set_dense(number, sorted([*self.dense_in(number), *names]))
+        for name in names:
+            self.own_array(name).own(number)
+        chunk = self.sparse.chunks.get(number)
+        if chunk is None or not any(map(self.sparse.total, names)):
+            return
+        arrays = chunk.arrays()
+        moved = arrays.take(np.isin(arrays.names, names))
+        for name, rows in by_name(np.arange(moved.size), moved.names.astype(np.int64)):
+            some = moved.take(rows)
+            part = Piece(number, slice(None), some.offsets, some.size)
+            values = self.sparse.vector_of(some.tags, some.cells)
+            self.arrays[name].write([part], values, fresh=True)
+        if moved.size:
+            self.own_sparse().remove(number, moved)
+
+    def _forget_dropped(self, name: int, numbers: list[int]) -> None:
+        """Note which of some chunks an array has dropped, and drop the array if it is empty."""
+        chunks = self.arrays[name].chunks
+        for number in numbers:
+            if number not in chunks:
+                self._set_dense(number, [other for other in self.dense_in(number) if other != name])
+        if not chunks:
+            del self.arrays[name]
+
+    def _set_dense(self, number: int, names: list[int]) -> None:
+        dense = self._dense or self._index_arrays()
+        if not self._owns_dense:
+            dense = self._dense = _DenseNames(dense.by_chunk.copy(), dense.count)
+            self._owns_dense = True
+        dense.count += len(names) - len(dense.by_chunk.pop(number, ()))
+        if names:
+            dense.by_chunk[number] = tuple(names)
+
+    def thin_names(self) -> list[int]:
+        """The names whose arrays are nearly empty, if that wastes more than a few megabytes.
+
+        Deletions leave such arrays, and so do the formats in which each name had one.
+        """
+        thin = [name for name in self.arrays if self._is_thin(name)]
+        wasted = sum([len(self.arrays[name].chunks) for name in thin])
+        return thin if wasted > 2 * _FREE_CHUNKS else []
+
+    def _is_thin(self, name: int) -> bool:
+        return self.arrays[name].count < _THIN_CELLS * len(self.arrays[name].chunks)
+
+    def make_sparse(self, name: int) -> None:
+        """Move the cells of a name out of the chunks of its array in which they are few."""
+        array = self.arrays[name]
+        ids = scan_chunks(array, 0, array.count)[0]
+        parts = [
+            part for part in (pieces(ids) if len(ids) else ()) if part.length < DENSE_CELLS_MIN
+        ]
+        sparse = self.own_sparse()
+        for number, rows, _, count in parts:
+            values = array.vector(ids[rows])
+            if sparse.takes_singly(number, count):
+                for owner, value in zip(ids[rows].tolist(), values.to_list(), strict=True):
+                    sparse.put(name, owner, sparse.cell_of(value))
+            else:
+                self._merge(name, number, ids[rows], values)
+        array, numbers = self.own_array(name), array.order()
+        array.clear(parts)
+        for number in set(numbers).difference(distinct(ids >> CHUNK_BITS).tolist()):
+            array.drop(number)
+        self._forget_dropped(name, numbers)
+
+    def adopt_parts(self, start: Self, equal: Self) -> None:
+        """Take the form that ``equal`` has of each part that this table shares with ``start``.
+
+        The two have equal contents. A part is taken only if it holds the same cells in both.
+        """
+        alike = [
+            name
+            for name, array in start.arrays.items()
+            if name in equal.arrays and equal.arrays[name].order() == array.order()
+        ]
+        for name in alike:
+            if self.arrays.get(name) is start.arrays[name]:
+                self.arrays[name] = equal.arrays[name]
+        if self.sparse is start.sparse and len(alike) == len(start.arrays) == len(equal.arrays):
+            self.sparse = equal.sparse
+
+
+class _DenseNames:
+    """The dense names of each chunk, and their number in all chunks together."""
+
+    __slots__ = ("by_chunk", "count")
+
+    def __init__(self, by_chunk: dict[int, tuple[int, ...]], count: int) -> None:
+        self.by_chunk, self.count = by_chunk, count
+
+
+def by_name(rows: IntArray, names: IntArray) -> Iterator[tuple[int, IntArray]]:
+    """Yield each name of some cells with its rows, both in ascending order."""
+    if len(rows):
+        order = np.argsort(names << 32 | rows, kind="stable")
+        rows, names = rows[order], names[order]
+        for start, stop in pairwise([0, *(np.flatnonzero(np.diff(names)) + 1).tolist(), len(rows)]):
+            yield names.item(start), rows[start:stop]
+
+
+def by_row(
+    rows: IntArray, names: IntArray, count: int
+) -> tuple[IntArray, Iterator[tuple[int, int]]]:
+    """The order of some cells by row and name, and where each of ``count`` rows lies in it."""
+    ends = np.bincount(rows, minlength=count).cumsum().tolist()
+    return np.argsort(rows << 32 | names, kind="stable"), pairwise([0, *ends])

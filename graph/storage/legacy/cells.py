@@ -1,0 +1,62 @@
+"""Labels and properties in stored roots of version 2, where each name has an array of its own.
+
+An array is listed by its *place* in this sequence: the nodes that exist, each label, the
+relationship table, each key of nodes, each key of relationships. Opened arrays are dense, and
+compaction later makes the thin ones sparse. To be written, sparse cells become arrays, one name at
+a time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+
+from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.state import RootState
+from rayft.graph.storage.stored.blocks import Directory, Listing, Sink, Steps
+from rayft.graph.storage.stored.cells import open_array, open_entities, write_array
+
+__all__ = ["open_arrays", "write_arrays"]
+
+
+def _first_places(root: RootState) -> Sequence[tuple[int, CellTable[Any]]]:
+    """Each table with the place of its first name, descending."""
+    first_key = len(root.label_names) + 2
+    return [
+        (first_key + len(root.key_names), root.relationship_columns),
+        (first_key, root.node_columns),
+        (1, root.labels_members),
+    ]
+
+
+def write_arrays(root: RootState, side_count: int, sink: Sink, top: Listing) -> Steps[None]:
+    """Write the arrays of a root. The number of its adjacencies stands among their counts."""
+    makers: dict[int, Callable[[], Chunked]] = {}
+    if root.alive.chunks:
+        makers[0] = lambda: root.alive
+    if root.table.chunks:
+        makers[len(root.label_names) + 1] = lambda: root.table
+    for first, table in _first_places(root):
+        makers |= {first + name: partial(table.as_array, name) for name in table.used()}
+    top.numbers(*map(root.labels_members.count, range(len(root.label_names))))
+    top.numbers(len(makers), side_count)
+    for place in sorted(makers):
+        top.numbers(place)
+        yield from write_array(makers[place](), sink, top)
+
+
+def open_arrays(root: RootState, top: Directory) -> int:
+    """Open what ``write_arrays`` has written, and return the number of adjacencies."""
+    label_counts = top.numbers(len(root.label_names))
+    array_count, side_count = top.numbers(2)
+    for _ in range(array_count):
+        place = top.number()
+        if place in (0, len(label_counts) + 1):
+            open_entities(root, top, of_nodes=not place)
+            continue
+        first, table = next(each for each in _first_places(root) if each[0] <= place)
+        count = label_counts[place - 1] if table is root.labels_members else 0
+        open_array(root, table, place - first, count, top)
+    return side_count

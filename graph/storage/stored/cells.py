@@ -1,0 +1,209 @@
+"""The nodes, the relationship table, the labels and the properties of a root as blocks.
+
+The top directory lists the arrays that exist (``chunks.py``), and then the sparse cells of each
+table. A sparse chunk is a block with its rows as they lie in memory, and a patch with its size and
+its edits. A rare name thus adds no block and no entry, but only its counter in a page of counters.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Hashable
+from functools import partial
+from typing import Any, NamedTuple
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.cells.sparse_cells import PAGE_NAMES, SparseCells
+from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, Rows, SparseChunk
+from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.cells.tagged_cells import OBJECT, STRING, TAGS, TaggedCells
+from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.columns import Column
+from rayft.graph.storage.state import RootState
+from rayft.graph.storage.stored.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Shared,
+    Sink,
+    Source,
+    Steps,
+    put,
+)
+from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, write_chunks
+from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
+from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
+
+__all__ = [
+    "adopt_cells",
+    "arrays_of",
+    "open_array",
+    "open_cells",
+    "open_entities",
+    "write_array",
+    "write_cells",
+]
+
+
+def _tables(root: RootState) -> list[CellTable[Any]]:
+    return [root.labels_members, root.node_columns, root.relationship_columns]
+
+
+def arrays_of(root: RootState) -> list[Chunked]:
+    """All bitmaps and columns of a root, and its relationship table."""
+    dense = [one for table in _tables(root) for one in table.arrays.values()]
+    return [root.alive, root.table, *dense]
+
+
+def _uses_heap(cells: TaggedCells) -> bool:
+    return cells.counts[STRING] + cells.counts[OBJECT] > 0
+
+
+# writing
+
+
+def write_cells(root: RootState, sink: Sink, top: Listing) -> Steps[None]:
+    """Write the cells of a root that nobody changes, and list them in ``top``."""
+    yield from write_chunks(root.alive, sink, top)
+    yield from write_chunks(root.table, sink, top)
+    for table in _tables(root):
+        top.numbers(len(table.arrays), bool(table.sparse.chunks))
+        for name, dense in sorted(table.arrays.items()):
+            top.numbers(name, dense.count)
+            yield from write_array(dense, sink, top)
+        if table.sparse.chunks:
+            yield from _write_sparse(table.sparse, sink, top)
+
+
+def write_array(dense: Chunked, sink: Sink, top: Listing) -> Steps[None]:
+    """Write the chunks of an array, and of a column also its counts and its heap."""
+    if isinstance(dense, Column):
+        yield from _write_heap(dense, sink, top)
+    yield from write_chunks(dense, sink, top)
+
+
+def _write_heap(cells: TaggedCells, sink: Sink, top: Listing) -> Steps[None]:
+    top.numbers(*cells.counts[1:], *cells.suspicion)
+    if _uses_heap(cells):
+        top.directories.append((yield from write_heap(cells.heap, sink)))
+
+
+def _write_sparse(sparse: SparseCells, sink: Sink, top: Listing) -> Steps[None]:
+    yield from _write_heap(sparse, sink, top)
+    counters = Listing()
+    for number, page in sorted(sparse.totals.items()):
+        counters.numbers(number)
+        counters.leaves.append(put(sink, page.tobytes()))
+    top.directories.append(counters.put(sink))
+    yield from write_parts(sparse.chunks, partial(_write_chunk, sink), sink, top)
+
+
+def _write_chunk(sink: Sink, chunk: SparseChunk) -> StoredPart:
+    rows, block = chunk.rows, chunk.rows.block
+    patch = chunk.size.to_bytes(8, "little") + chunk.edits().encode() if chunk.edit_count else b""
+    if not rows.size:
+        return (), patch
+    if block is None or not block.keep(sink):
+        block = rows.block = Block(put(sink, rows.load()[0].encode()))
+    return ((block, rows.size),), patch
+
+
+# opening
+
+
+def open_cells(root: RootState, top: Directory) -> None:
+    """Give a new root, which has its names, the cells that ``top`` lists next."""
+    open_entities(root, top, of_nodes=True)
+    open_entities(root, top, of_nodes=False)
+    for table in _tables(root):
+        array_count, has_sparse = top.numbers(2)
+        for _ in range(array_count):
+            name, count = top.numbers(2)
+            open_array(root, table, name, count, top)
+        if has_sparse:
+            _open_sparse(root, table, top)
+
+
+def open_entities(root: RootState, top: Directory, *, of_nodes: bool) -> None:
+    """Open the bitmap of the nodes that exist, or the relationship table."""
+    # What is kept with a chunk depends on the names of labels and types, or on the heap.
+    if of_nodes:
+        open_chunks(root.alive, top, ("label", None))
+    else:
+        open_chunks(root.table, top, ("relationships", repr(list(root.type_names.names))))
+
+
+def open_array(
+    root: RootState, table: CellTable[Any], name: int, count: int, top: Directory
+) -> None:
+    """Open the array of one name. Only a bitmap needs its ``count``."""
+    dense = table.array_to_load(name)
+    if isinstance(dense, Bitmap):
+        dense.count = count
+        open_chunks(dense, top, ("label", root.label_names.names[name]))
+    else:
+        kind = "column", table is root.node_columns, root.key_names.names[name]
+        open_chunks(dense, top, kind, _open_heap(dense, top))
+
+
+def _open_heap(cells: TaggedCells, top: Directory) -> bytes | None:
+    """Read the counts of some cells and open their heap, whose name is returned."""
+    cells.counts = [0, *top.numbers(TAGS - 1)]
+    cells.suspicion = top.number(), top.number()
+    if not _uses_heap(cells):
+        return None
+    directory = top.next_directory()
+    cells.heap = open_heap(directory)
+    return directory.name
+
+
+def _open_sparse(root: RootState, table: CellTable[Any], top: Directory) -> None:
+    sparse, is_labels = table.own_sparse(), table is root.labels_members
+    names = root.label_names if is_labels else root.key_names
+    heap, counters = _open_heap(sparse, top), top.next_directory()
+    while counters.has_more:
+        number, block = counters.number(), counters.next_block()
+        page = top.shared.part(("totals", block.name), partial(array, "q", block.read().tobytes()))
+        if len(page) != PAGE_NAMES or number * PAGE_NAMES >= len(names):
+            raise block.malformed()
+        sparse.totals[number] = page
+    kind = "sparse", repr(list(names.names)) if is_labels else table is root.node_columns
+    open_parts(sparse, "chunks", _SparseForm(kind, heap), top)
+
+
+class _SparseForm(NamedTuple):
+    kind: Hashable
+    heap: Hashable
+
+    def make(self, blocks: Blocks, patch: bytes, shared: Shared) -> SparseChunk:
+        rows, edits = NO_ROWS, CellArrays.parse(patch[8:])
+        if edits is None:
+            raise CorruptionError("the patch of a chunk of the stored graph is malformed")
+        if blocks:
+            key = "rows", blocks[0], id(blocks[0][0].extent)
+            rows = shared.part(key, partial(Rows.in_block, *blocks[0]))
+        size = int.from_bytes(patch[:8], "little") if patch else rows.size
+        chunk = SparseChunk.with_edits(rows, edits, size)
+        chunk.stored = patch, self.heap
+        return chunk
+
+    def fits(self, part: SparseChunk, patch: bytes) -> bool:
+        return part.stored == (patch, self.heap)
+
+
+# adopting
+
+
+def adopt_cells(root: RootState, source: Source) -> None:
+    """Let a root read from ``source`` the cells that have not changed since they were written."""
+    for dense in arrays_of(root):
+        adopt_chunks(dense, source)
+    for owner in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
+        adopt_heap(owner.heap, source)
+    for table in _tables(root):
+        if isinstance(chunks := table.sparse.chunks, Unopened):
+            chunks.locate(source)
+        else:
+            for chunk in list(chunks.values()):
+                chunk.rows.adopt(source)
