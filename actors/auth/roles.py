@@ -58,7 +58,7 @@ class Privilege(Struct, frozen=True, array_like=True, gc=False):
     key: str = ""
 
 
-class RoleChange(Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
+class RoleChange(Struct, frozen=True, array_like=True, gc=False):
     """What one log entry adds to a role and removes from it. It creates a role that is missing."""
 
     name: str

@@ -125,7 +125,9 @@ class UserChange:
     def encode(self) -> bytes:
         value = {"users": [user.record() for user in self.users], "dropped": self.dropped}
         if self.roles or self.dropped_roles:
-            value |= {"roles": msgspec.to_builtins(self.roles), "dropped_roles": self.dropped_roles}
+            # Former names came with format 5.
+            roles = [msgspec.to_builtins(r)[: None if r.former_names else -1] for r in self.roles]
+            value |= {"roles": roles, "dropped_roles": self.dropped_roles}
         if self.retired:
             value["retired"] = self.retired
         return json.dumps(value).encode()
