@@ -2,7 +2,7 @@
 
 A handle's connections are blocking ones, which is fastest for a program that waits for one query.
 So a coroutine has its query run in a thread, and the event loop goes on. If the coroutine is
-cancelled, its connection is ended, and with it what the server was doing for it.
+cancelled, its statement is ended before the cancellation goes on (``interruption.py``).
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ import asyncio
 import contextvars
 import os
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any, TypeVar
 
-from rayft.actors.client.query_runner import WORK, Work
+from rayft.actors.client.interruption import COMMITTED, ENDING_SECONDS_MAX, UNKNOWN, WORK, Work
 
 __all__ = ["Aside"]
 
@@ -42,12 +42,14 @@ class Aside:
             WORK.set(doing)
             return work()
 
-        context = contextvars.copy_context()
-        future = asyncio.get_running_loop().run_in_executor(self._threads, context.run, run)
+        running = self._threads.submit(contextvars.copy_context().run, run)
         try:
-            return await future
-        except asyncio.CancelledError:
+            return await asyncio.wrap_future(running)
+        except asyncio.CancelledError as cancellation:
             doing.give_up()
+            if doing.may_have_written:
+                for note in await _outcome_notes(running):
+                    cancellation.add_note(note)
             raise
 
     def close(self) -> None:
@@ -55,3 +57,20 @@ class Aside:
         if self._threads is not None and self._process == os.getpid():
             self._threads.shutdown(wait=False)
         self._threads = None
+
+
+async def _outcome_notes(running: Future[Any]) -> list[str]:
+    """Wait for work that was given up, and return what it says of its writes."""
+    ended = asyncio.wrap_future(running)
+    try:
+        await asyncio.wait([ended], timeout=ENDING_SECONDS_MAX)
+    except asyncio.CancelledError as again:
+        again.add_note(UNKNOWN)
+        raise
+    finally:
+        ended.cancel()
+    if ended.cancelled():
+        return [UNKNOWN]
+    if (error := ended.exception()) is None:
+        return [COMMITTED]
+    return [*([f"Rayft: {error}"] if str(error) else []), *getattr(error, "__notes__", ())]

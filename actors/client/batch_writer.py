@@ -9,8 +9,9 @@ from typing import Any, Final
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.client.errors import QueryError
+from rayft.actors.client.interruption import WORK
 from rayft.actors.client.parameters import ParameterError, packed
-from rayft.actors.client.query_runner import WORK, Options, QueryRunner, retry_pauses
+from rayft.actors.client.query_runner import Options, QueryRunner, retry_pauses
 from rayft.actors.data_frames.frame import Frame
 from rayft.actors.errors import RayftError
 from rayft.bolt.versions import PROTOCOLS
@@ -53,8 +54,10 @@ class BatchWriter:
 
         Raises ``Refusal`` and ``NotReachable``.
         """
-        if name and self._work is not None and self._work.given_up:
-            raise RayftError("the coroutine was cancelled; earlier batches stay")
+        if self._work is not None:
+            self._work.may_have_written = True
+            if name and self._work.given_up:
+                raise RayftError("the coroutine was cancelled; earlier batches stay")
         pauses = retry_pauses(time.monotonic() + PATIENCE_SECONDS)
         while True:
             try:
@@ -80,7 +83,7 @@ def write_frame(
             except Refusal as refusal:
                 raise refusal.error from None
             done += len(rows)
-    except RayftError as error:
+    except BaseException as error:
         error.add_note(f"The first {done:,} of {frame.row_count:,} rows were written before that.")
         raise
 

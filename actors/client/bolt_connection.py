@@ -18,6 +18,7 @@ import sys
 import time
 from collections import deque
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -147,6 +148,7 @@ class BoltConnection:
         self._skipped = 0  # answers that nobody waits for
         self.before_sending: Callable[[], None] | None = None  # receives what was asked for earlier
         self.lost = False
+        self.user = 0  # the thread that has taken it from its pool, if any
         self._renews = False  # it has logged on with a token for which another one can be fetched
         token, self._replaced_at = token_to_send(endpoint.token)
         try:
@@ -234,6 +236,33 @@ class BoltConnection:
                 pass
         self.abort()
 
+    def hang_up(self) -> None:
+        """Send no more. The gateway cancels what is under way, and then closes its side."""
+        self.lost = True
+        with suppress(OSError):
+            # The method of an ``SSLSocket`` would also stop decrypting what still arrives.
+            socket.socket.shutdown(self._socket, socket.SHUT_WR)
+
+    def end(self, seconds: float) -> bool:
+        """Hang up and close. Returns whether the gateway has closed its side within ``seconds``."""
+        self.hang_up()
+        deadline = time.monotonic() + seconds
+        try:
+            while (left := deadline - time.monotonic()) > 0:
+                self._socket.settimeout(left)
+                if not self._socket.recv(RECEIVED_BYTES_MAX):
+                    return True
+        except OSError as error:
+            return isinstance(error, ConnectionResetError)
+        finally:
+            self.abort()
+        return False
+
+    def limit_waiting(self, seconds: float) -> None:
+        """Take the connection for lost if it is silent for ``seconds`` from now on."""
+        with suppress(OSError):  # it is closed already
+            self._socket.settimeout(max(seconds, 0.001))
+
     def abort(self) -> None:
         """Close the socket at once, which wakes a thread that is reading from it."""
         self.lost = True
@@ -262,11 +291,18 @@ class BoltConnection:
         self._bodies.extend(self._deframer.receive(data))
         return not data
 
+    def _check_process(self) -> None:
+        """Keep a forked child from ending its parent's transaction, or taking its rows."""
+        if self.process != os.getpid():
+            self.abort()
+            raise ConnectionLost("the connection belongs to the parent process", sent=False)
+
     def _send(self, data: bytes) -> None:
         if self.before_sending is not None:
             self.before_sending()
         if self.lost:
             raise ConnectionLost("the connection was closed", sent=False)
+        self._check_process()
         try:
             self._socket.sendall(data)
         except OSError as error:
@@ -314,6 +350,7 @@ class BoltConnection:
 
     def _next_body(self) -> bytes:
         while not self._bodies:
+            self._check_process()
             try:
                 data = self._socket.recv(RECEIVED_BYTES_MAX)
             except OSError as error:

@@ -21,7 +21,7 @@ from itertools import islice
 from math import inf
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
-from rayft.actors.client.bolt_connection import BoltConnection, has_rows, is_columns
+from rayft.actors.client.bolt_connection import BoltConnection, Refused, has_rows, is_columns
 from rayft.actors.client.errors import ResultError
 from rayft.actors.data_frames.extras import needed
 from rayft.actors.data_frames.networkx_graphs import entities_in, networkx_graph
@@ -189,6 +189,11 @@ class Rows:
         if not self.done:
             self._incomplete = "the transaction has ended before all rows of this result were read"
 
+    def abandon(self) -> None:
+        """Stop the statement if it still runs. Any thread may call this."""
+        if not (self.done or self._incomplete):
+            self.connection.abort()
+
     def _receive(self) -> None:
         try:
             body = self.connection.next_message()
@@ -205,6 +210,8 @@ class Rows:
             summary = self.connection.answer(body)
         except BaseException as error:
             self._incomplete = f"the rest of this result is lost: {str(error) or repr(error)}"
+            if not isinstance(error, Refused):  # bytes may be lost, and answers are outstanding
+                self.connection.abort()
             self._ask_no_more(True)
             self._end()
             raise
@@ -292,10 +299,27 @@ class Result:
     def _fetch(self, count: int = 1) -> bool:
         """Queue at least ``count`` records if there are so many; return whether any is queued."""
         with self._lock:
-            while len(self._unread) < count and (bodies := self._next_bodies()):
-                index = self._index
-                self._unread += [Record(index, row) for row in self._decode(bodies)]
+            while len(self._unread) < count and self._reading(self._fetch_batch):
+                pass
             return bool(self._unread)
+
+    def _fetch_batch(self) -> bool:
+        if bodies := self._next_bodies():
+            index = self._index
+            self._unread += [Record(index, row) for row in self._decode(bodies)]
+        return bool(bodies)
+
+    def _reading(self, read: Callable[[], T]) -> T:
+        """Call ``read``. If that is interrupted, the rows that it has taken are lost."""
+        try:
+            return read()
+        except (KeyboardInterrupt, SystemExit):
+            self._abandon()
+            raise
+
+    def _abandon(self) -> None:
+        self._cancelled = True
+        self._rows.abandon()
 
     def _decode(self, bodies: list[bytes]) -> list[list[Any]]:
         if is_columns(bodies[0]):
@@ -307,7 +331,7 @@ class Result:
     def _next_bodies(self) -> list[bytes]:
         if self._cancelled:
             raise ResultError(
-                "rows of this result are lost: the coroutine that read it was cancelled"
+                "rows of this result are lost: reading it was cancelled or interrupted"
             )
         with self._lock:
             try:
@@ -341,11 +365,11 @@ class Result:
 
     def all(self) -> list[Record]:
         """Return the unread rows as a list of records."""
-        return [record for batch in self.batches() for record in batch]
+        return self._reading(lambda: [record for batch in self.batches() for record in batch])
 
     def data(self) -> list[dict[str, Any]]:
         """Return the unread rows as a list of dictionaries."""
-        return [record.data() for record in self]
+        return self._reading(lambda: [record.data() for record in self])
 
     def single(self) -> Record:
         """Return the only row.
@@ -372,7 +396,7 @@ class Result:
         with self._lock:
             if self._columns is None:
                 self._warn_if_read()
-                self._columns = next(self._arrow_batches())
+                self._columns = self._reading(lambda: next(self._arrow_batches()))
             return self._columns
 
     def _warn_if_read(self) -> None:
@@ -438,7 +462,8 @@ class Result:
         with self._lock:
             if self._entities is None:
                 self._warn_if_read()
-                self._entities = entities_in(value for record in self for value in record)
+                values = (value for record in self for value in record)
+                self._entities = self._reading(lambda: entities_in(values))
             return self._entities
 
     def _repr_html_(self) -> str:
@@ -478,7 +503,7 @@ class Result:
         try:
             return await self._runner.aside(read)
         except asyncio.CancelledError:
-            self._cancelled = True
+            self._abandon()
             raise
 
     async def aall(self) -> list[Record]:

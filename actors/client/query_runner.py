@@ -8,6 +8,8 @@ if it never left this process.
 
 A transaction lives and dies with its connection. If that breaks before COMMIT, nothing of it was
 done; if it breaks over COMMIT, the database is asked by the transaction's key what became of it.
+
+``interruption.py`` says what happens after Ctrl-C, and when a coroutine is cancelled.
 """
 
 from __future__ import annotations
@@ -20,7 +22,6 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from contextvars import ContextVar
 from math import isinf
 from typing import Any, NamedTuple, NoReturn
 
@@ -29,12 +30,21 @@ from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost, 
 from rayft.actors.client.connection_pool import ConnectionPool
 from rayft.actors.client.errors import NotReachable, QueryError
 from rayft.actors.client.handle_result import FIRST_ROWS, Result, Rows, Runner
+from rayft.actors.client.interruption import (
+    ROLLED_BACK,
+    STOPPED,
+    attach,
+    await_command,
+    check_not_given_up,
+    detach,
+    end_write,
+)
 from rayft.actors.client.parameters import packed
 from rayft.actors.errors import RayftError
-from rayft.actors.statements.classification import classify, rules_of
+from rayft.actors.statements.classification import classify, rules_of, use_clauses
 from rayft.bolt import status as codes
 
-__all__ = ["NOT_OPEN", "WORK", "Options", "QueryRunner", "Session", "Work", "retry_pauses"]
+__all__ = ["NOT_OPEN", "Options", "QueryRunner", "Session", "retry_pauses"]
 
 # How long a database that has gone is waited for: as long as a restart of all its servers takes.
 RECONNECT_SECONDS_MAX = 60.0
@@ -52,29 +62,6 @@ _SNAPSHOT_KEY, _PART_KEY = "rayft.snapshot", "rayft.part"  # see actors/gateway/
 _NAMELESS = re.compile(r"\bTRANSACTIONS?\b", re.IGNORECASE)
 
 
-class Work:
-    """Blocking work that a coroutine waits for, and may give up."""
-
-    def __init__(self) -> None:
-        self.connection: BoltConnection | None = None
-        self.given_up = False
-
-    def attach(self, connection: BoltConnection | None) -> None:
-        """Set the connection that is closed if the coroutine is cancelled."""
-        self.connection = connection
-        if self.given_up and connection is not None:
-            connection.abort()
-
-    def give_up(self) -> None:
-        """Cancel the work by closing its connection, which stops the query and frees the thread."""
-        self.given_up = True
-        if self.connection is not None:
-            self.connection.abort()
-
-
-WORK: ContextVar[Work | None] = ContextVar("work", default=None)
-
-
 class Options(NamedTuple):
     """The options of a query or transaction, as ``Database.query`` takes them."""
 
@@ -86,6 +73,10 @@ class Options(NamedTuple):
     # Of a transaction: others may read its state, by the name that its ``Session`` gets.
     snapshot: bool = False
     part: tuple[str, int, int] | None = None  # the name of such a state, which part, of how many
+
+    @property
+    def only_reads(self) -> bool:
+        return bool(self.read) or self.max_staleness is not None
 
 
 class QueryRunner:
@@ -107,58 +98,87 @@ class QueryRunner:
 
     def run(self, text: str, parameters: Mapping[str, Any], options: Options) -> Result:
         """Run a query in a transaction of its own. Raises ``QueryError`` or ``NotReachable``."""
-        options, repeats = self._named(text, options)
+        is_command = not options.only_reads and _is_changing_command(text)
+        repeats, own_key = options.only_reads or options.transaction_id is not None, ""
+        if not (repeats or is_command or _NAMELESS.search(text)):
+            repeats, own_key = True, self.new_name()
+            options = options._replace(transaction_id=own_key)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
+        since, used = self.pool.bookmark, None  # the last connection that the query was given to
         sent = False  # it may have been done
-        for _ in _attempts(deadline):
-            connection = self._take(deadline, sent)
-            try:
-                result = self._run_on(connection, text, parameters, options)
-            except ConnectionLost as error:
-                sent = sent or error.sent
-                connection.abort()
-                if (sent and not repeats) or _is_given_up():
-                    _unknown(error)
-                continue
-            if sent and result.fields and result.summary.get("repeated"):
-                raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _ROWS_LOST)
-            return result
+        try:
+            for _ in _attempts(deadline):
+                connection = self._take(deadline, sent)
+                try:
+                    values = packed(parameters, connection.dialect)
+                    attach(None if is_command else connection, writes=not options.only_reads)
+                except BaseException:
+                    self.give(connection)
+                    raise
+                used = connection
+                try:
+                    result = self._run_on(connection, text, values, options)
+                except ConnectionLost as error:
+                    check_not_given_up()
+                    sent = sent or error.sent
+                    connection.abort()
+                    if sent and not repeats:
+                        _unknown(error)
+                    continue
+                if sent and result.fields and result.summary.get("repeated"):
+                    raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _ROWS_LOST)
+                return result
+        except RayftError:
+            raise
+        except BaseException as interrupt:
+            if used is None:
+                raise
+            if used.user != threading.get_ident() and not used.lost:  # it is back in the pool
+                interrupt.add_note(STOPPED)
+            elif options.only_reads:
+                used.abort()
+            elif is_command:
+                interrupt.add_note(await_command(used))
+            else:  # a key counts in its own database, and USE names another
+                interrupt.add_note(
+                    self.end_write(used, "" if use_clauses(text) else own_key, since)
+                )
+            raise
         if sent:
             _unknown(NotReachable(_KEEPS_BREAKING))
         raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
 
+    def end_write(self, connection: BoltConnection, own_key: str, since: int) -> str:
+        """End an interrupted write, whose key is ``own_key`` if the handle has chosen it."""
+        key = own_key or self.new_name()
+        return end_write(self.pool, connection, self.database, key, since, has_key=bool(own_key))
+
     def _take(self, deadline: float, sent: bool) -> BoltConnection:
         try:
             connection = self.pool.take(max(0.0, deadline - time.monotonic()))
-        except NotReachable as error:
+        except RayftError as error:
             if sent:
                 _unknown(error)
             raise
-        _attach(connection)
+        connection.user = threading.get_ident()
         return connection
 
-    def _run_on(
-        self,
-        connection: BoltConnection,
-        text: str,
-        parameters: Mapping[str, Any],
-        options: Options,
-    ) -> Result:
-        """Run a query on one connection.
+    def give(self, connection: BoltConnection) -> None:
+        """Return a connection to the pool, out of the reach of interrupts and cancellations."""
+        detach(connection)
+        connection.user = 0
+        self.pool.give(connection)
 
-        Raises ``ConnectionLost``, ``QueryError`` or ``ParameterError``.
-        """
-        try:
-            values = packed(parameters, connection.dialect)
-        except BaseException:
-            self.pool.give(connection)
-            raise
+    def _run_on(
+        self, connection: BoltConnection, text: str, values: bytes, options: Options
+    ) -> Result:
+        """Run a query on one connection. Raises ``ConnectionLost`` or ``QueryError``."""
         connection.run(text, values, self.request_fields(options), -1)
         try:
             head = connection.succeeded()
         except Refused as error:
             connection.reset(1)
-            self.pool.give(connection)
+            self.give(connection)
             raise QueryError(error.code, error.message) from None
         rows = Rows(connection, -1, -1, self._ended)
         try:
@@ -173,7 +193,7 @@ class QueryRunner:
         self.saw(rows.summary)
         if not rows.summary:
             rows.connection.reset(rows.answers)
-        self.pool.give(rows.connection)
+        self.give(rows.connection)
 
     def saw(self, summary: Mapping[str, Any]) -> None:
         """Advance the bookmark to the one in a result's summary."""
@@ -185,7 +205,7 @@ class QueryRunner:
         """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
         metadata: dict[str, Any] = {}
         extra: dict[str, Any] = {"db": self.database} if self.database else {}
-        if options.read or options.max_staleness is not None:
+        if options.only_reads:
             extra["mode"] = "r"
             if isinstance(options.read, str):
                 metadata[_LEVEL_KEY] = options.read
@@ -207,16 +227,6 @@ class QueryRunner:
         if options.timeout:
             extra["tx_timeout"] = max(1, int(options.timeout * 1000))
         return extra
-
-    def _named(self, text: str, options: Options) -> tuple[Options, bool]:
-        """Add an idempotency key to the options if possible, and say whether resending is safe."""
-        if options.read or options.max_staleness is not None or options.transaction_id is not None:
-            return options, True
-        command = classify(text)
-        changes = command is not None and not all(rule.read_mode for rule in rules_of(command))
-        if changes or _NAMELESS.search(text):
-            return options, False
-        return options._replace(transaction_id=self.new_name()), True
 
     def new_name(self) -> str:
         """Generate an idempotency key for a transaction that the program has given none."""
@@ -247,24 +257,29 @@ class Session:
         self.queries = 0  # how many were run
         self._since = runner.pool.bookmark
         self._name = options.transaction_id or runner.new_name()
+        self._own_key = "" if options.transaction_id else self._name
+        self._only_reads = options.only_reads
         self._open: list[Rows] = []  # results that have rows left
-        if not options.read and options.max_staleness is None:
+        if not options.only_reads:
             options = options._replace(transaction_id=self._name)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
         for _ in _attempts(deadline):
             self._connection = connection = runner._take(deadline, sent=False)
             try:
+                attach(connection)
                 connection.begin(runner.request_fields(options))
                 self.snapshot = str(connection.succeeded().get(_SNAPSHOT_KEY, ""))
                 return
-            except ConnectionLost as error:
+            except ConnectionLost:
                 connection.abort()
-                if _is_given_up():
-                    raise NotReachable(str(error)) from None
+                check_not_given_up()
             except Refused as error:
                 connection.reset()
-                runner.pool.give(connection)
+                runner.give(connection)
                 raise QueryError(error.code, error.message) from None
+            except BaseException:
+                connection.abort()
+                raise
         raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
 
     def run(self, text: str, parameters: Mapping[str, Any]) -> Result:
@@ -274,8 +289,27 @@ class Session:
                 raise RayftError(NOT_OPEN)
             self._check()
             self.queries += 1
-            _attach(self._connection)
-            return self._run(text, parameters)
+            try:
+                attach(self._connection)
+                if use_clauses(text) or classify(text):  # the key would not tell their outcome
+                    self._own_key = ""
+                return self._run(text, parameters)
+            except RayftError:
+                raise
+            except BaseException as interrupt:
+                self.abort()
+                interrupt.add_note(ROLLED_BACK)
+                raise
+            finally:
+                detach(self._connection)
+
+    def abort(self) -> None:
+        """Roll back at once, whatever is under way. Any thread may call this."""
+        self._failed = self._failed or QueryError(codes.TRANSACTION_TERMINATED, _INTERRUPTED)
+        if not self._ended:
+            self._connection.abort()
+        for rows in self._open:
+            rows.detach()
 
     def _run(self, text: str, parameters: Mapping[str, Any]) -> Result:
         connection = self._connection
@@ -321,7 +355,6 @@ class Session:
         """Commit or roll back. Raises ``QueryError``, whose ``outcome`` tells what is done."""
         with self._lock:
             self._ended = True
-            _attach(self._connection)
             self._end(commit)
 
     def _end(self, commit: bool) -> None:
@@ -330,6 +363,7 @@ class Session:
                 self._check()
                 self._commit()
             elif self._failed is None:
+                attach(self._connection)
                 self._connection.rollback()
                 self._connection.succeeded()
         except ConnectionLost:  # losing the connection rolls back, too
@@ -338,19 +372,29 @@ class Session:
             self._connection.reset()
             if commit:
                 raise QueryError(error.code, error.message) from None
+        except RayftError:
+            raise
+        except BaseException as interrupt:
+            if commit and not self._only_reads:
+                interrupt.add_note(
+                    self._runner.end_write(self._connection, self._own_key, self._since)
+                )
+            self._connection.abort()
+            raise
         finally:
             for rows in self._open:
                 rows.detach()
-            _attach(None)
-            self._runner.pool.give(self._connection)
+            self._runner.give(self._connection)
 
     def _commit(self) -> None:
+        attach(self._connection, writes=not self._only_reads)
         try:
             for rows in self._open:
                 rows.discard()
             self._connection.commit()
             self._runner.saw(self._connection.succeeded())
         except ConnectionLost as error:
+            check_not_given_up()
             self._connection.abort()
             if not error.sent:
                 raise QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({error})") from None
@@ -374,6 +418,7 @@ _ROWS_LOST = (
     "The connection was lost during the answer. The write is committed, but its rows are lost. "
     "Do not run this query again; read the data with another query."
 )
+_INTERRUPTED = "It was interrupted, or its coroutine was cancelled."
 _KEEPS_BREAKING = "The database closes each connection before it answers"
 _TRANSACTION_LOST = (
     "The connection of this transaction was lost. Nothing of the transaction was done; run it again"
@@ -386,6 +431,11 @@ def retry_pauses(deadline: float) -> Iterator[float]:
     while time.monotonic() + pause <= deadline:
         yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret
         pause = min(2 * pause, 1.0)
+
+
+def _is_changing_command(text: str) -> bool:
+    command = classify(text)
+    return command is not None and not all(rule.read_mode for rule in rules_of(command))
 
 
 def _attempts(deadline: float) -> Iterator[None]:
@@ -417,15 +467,3 @@ def _failed_reading(error: Exception) -> Exception:
             "something, that is committed. If it only reads, run it again.",
         )
     return error
-
-
-def _attach(connection: BoltConnection | None) -> None:
-    """If a coroutine waits for this thread, its cancellation ends this connection."""
-    work = WORK.get()
-    if work is not None:
-        work.attach(connection)
-
-
-def _is_given_up() -> bool:
-    work = WORK.get()
-    return work is not None and work.given_up

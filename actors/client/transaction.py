@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import inspect
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
 
 from rayft.actors.client.handle_result import Result
+from rayft.actors.client.interruption import ROLLED_BACK
 from rayft.actors.client.query_runner import NOT_OPEN, Options, QueryRunner, Session
 from rayft.actors.errors import RayftError
 
 __all__ = ["Transaction"]
+
+T = TypeVar("T")
 
 
 class Transaction:
@@ -50,7 +54,17 @@ class Transaction:
         self, text: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
     ) -> Result:
         """Run a query as ``query`` does, without blocking the event loop."""
-        return await self._runner.asynchronous.aside(lambda: self.query(text, parameters, **more))
+        return await self._aside(lambda: self.query(text, parameters, **more))
+
+    async def _aside(self, work: Callable[[], T]) -> T:
+        """Run ``work`` in a thread. Unless it has ended the transaction, a cancellation does."""
+        try:
+            return await self._runner.asynchronous.aside(work)
+        except asyncio.CancelledError as cancellation:
+            if (session := self._session) is not None:
+                session.abort()
+                cancellation.add_note(ROLLED_BACK)
+            raise
 
     def _check_has_run(self, returned: object) -> None:
         """Raise ``TypeError`` if a transaction function returned a coroutine or a generator."""
@@ -80,7 +94,7 @@ class Transaction:
         self._end(commit=kind is None)
 
     async def __aenter__(self) -> Transaction:
-        return await self._runner.asynchronous.aside(self.__enter__)
+        return await self._aside(self.__enter__)
 
     async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
-        await self._runner.asynchronous.aside(lambda: self._end(commit=kind is None))
+        await self._aside(lambda: self._end(commit=kind is None))
