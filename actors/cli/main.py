@@ -338,6 +338,10 @@ def _supervise(
         if leader:
             report(f"server {leader} leads (term {term})")
             supervisor.wait_until_applied()
+            if plan.grows:
+                from rayft.actors.client.cluster_growth import grow
+
+                grow(plan, report, stopped)
             supervisor.report_notice(NOTICE_SECONDS_MAX)
         else:
             report("no server leads yet: a majority of the servers must be running")

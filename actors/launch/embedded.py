@@ -17,7 +17,7 @@ from pathlib import Path
 
 from rayft.actors.config import ConfigurationError
 from rayft.actors.errors import DirectoryRefused, RayftError, for_python
-from rayft.actors.launch.options import LaunchPlan, parse, plan_launch
+from rayft.actors.launch.options import LaunchPlan, plan_launch, read_options
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX
 from rayft.actors.rpc.local_sockets import database_name
 from rayft.actors.storage.data_directory import DataDirectory
@@ -53,7 +53,7 @@ class EmbeddedDatabase:
         flags += ["--allow_user_functions"] if allow_user_functions else []
         flags += [] if readers is None else [f"--readers={readers}"]
         try:
-            _check_free(plan_launch(parse(flags)))
+            _check_free(plan_launch(read_options(flags)))
         except ConfigurationError as error:
             texts = map(for_python, (error.entry, error.message, error.remedy))
             raise ConfigurationError("rayft.connect", *texts) from None

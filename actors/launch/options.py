@@ -11,15 +11,19 @@ status 2. ``plan_launch`` is ``check`` for programs and raises
 ``ConfigurationError`` instead. Up to the end of ``check`` nothing is started,
 created or written, and neither Ray nor NumPy is imported, so a mistake is answered at once.
 
-There are three modes. *local-default* (no files): three servers on this machine. *all* (both files,
-no id): every server of the coordination file. *one* (both files and ``--server_id``): that server,
-on this host; its peers are started elsewhere in the same way.
+There are three modes. *local-default* (no files): servers on this machine, three unless
+``--servers`` says otherwise. *all* (a coordination file, no id): every server of that file.
+*one* (the file and ``--server_id``): that server, on this host; its peers are started elsewhere in
+the same way.
 
 The file says who belongs to a *new* cluster; once there is one, its log does. So where all servers
 are on this machine, those are started too that have a data directory here because they were added
 while the cluster ran, and those that were removed are not. A single server that was added is
 started with ``--join``: the file then need not list all, only that server and the first one, whose
 host is Ray's head.
+
+A cluster of ``rayft.open``, or of ``--servers`` other than three, begins with server 1 alone, whose
+directory records that. All others join it: two empty founders would elect a leader of their own.
 """
 
 from __future__ import annotations
@@ -81,14 +85,20 @@ __all__ = [
     "check",
     "parse",
     "plan_launch",
+    "read_options",
 ]
 
 Mode = Literal["local-default", "all", "one"]
 
 BAD_CONFIGURATION_STATUS = 2  # what shells and click use for a command that was called wrongly
 LOCAL_SERVERS = 3  # the smallest cluster that survives a failure
+LOCAL_SERVERS_MAX = 7
 LOCAL_RPC_PORT = 7001
 LOCAL_HOST = "127.0.0.1"
+_BEGAN_ALONE = (
+    "the cluster in the data directory began with server 1 alone, so the file's other servers "
+    "start only once they have been added (memgraph_ha add-server)"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,10 +118,14 @@ class Options:
     channel_port: int | None = None  # see ``channel_ports.py``
     check_only: bool = False  # nothing is to be started
     preferred_leaders: tuple[int, ...] = ()  # servers that should lead, the first one rather
+    servers: int | None = None  # how many the cluster is to have on this machine
 
     def validate(self) -> None:
         """Check what can be checked without a file. Raises :class:`ConfigurationError`."""
         self._check_files_go_together()
+        if self.servers is not None and not 1 <= self.servers <= LOCAL_SERVERS_MAX:
+            message = f"{self.servers} is not from 1 to {LOCAL_SERVERS_MAX}"
+            refuse_flag("--servers", message, "choose 1, 3 or 5")
         if not 1 <= self.port <= PORT_MAX:
             message = f"{self.port} is not a port"
             refuse_flag("--port", message, f"choose a free port from 1 to {PORT_MAX}, such as 7687")
@@ -130,16 +144,12 @@ class Options:
         if self.join and self.server_id is None:
             remedy = "add --server_id with an id that was never used in that cluster"
             refuse_flag("--join", "--join needs the id of the server that is to join", remedy)
-        coordination, raft = "--coordination_config_file", "--raft_config_file"
-        files = {coordination: self.coordination_config_file, raft: self.raft_config_file}
-        missing = [flag for flag, file in files.items() if file is None]
-        needs = " and ".join(missing)
-        if missing and self.server_id is not None:
-            remedy = f"add {needs}, or leave --server_id out to start three servers on this machine"
-            refuse_flag("--server_id", f"--server_id needs {needs}", remedy)
-        if missing == [raft]:
-            remedy = f"add {raft}, or leave both out to start three servers on this machine"
-            refuse_flag(coordination, f"{coordination} needs {raft}", remedy)
+        file = "--coordination_config_file"
+        if self.coordination_config_file is None and self.server_id is not None:
+            remedy = f"add {file}, or leave --server_id out to start three servers on this machine"
+            refuse_flag("--server_id", f"--server_id needs {file}", remedy)
+        if self.coordination_config_file is not None and self.servers is not None:
+            refuse_flag("--servers", f"{file} lists the servers", "leave one of the two out")
 
 
 @dataclass(frozen=True, slots=True)
@@ -172,6 +182,7 @@ class LaunchPlan:
     queries: QuerySettings = DEFAULT_QUERIES
     bolt: BoltSettings = DEFAULT_BOLT
     preferred_leaders: tuple[int, ...] = ()  # as in Options
+    grows: bool = False  # the command adds those of its servers that are no members yet
 
     def added(self, server_id: int, host: str, rpc_port: int) -> ServerPlan:
         """A server that joins while this command runs, on this machine if that has all others."""
@@ -239,7 +250,6 @@ To run each server on a host of its own, list the servers in coordination.json:
     [[1, "10.0.0.1", 7001], [2, "10.0.0.2", 7001], [3, "10.0.0.3", 7001]]
 Then start server 1 on the first host, and servers 2 and 3 on the others:
     memgraph_ha --server_id 1 --coordination_config_file coordination.json
-                --raft_config_file raft.json
 
 Flags may be written with dashes or underscores. This command has two names,
 memgraph_ha and rayft.
@@ -263,9 +273,15 @@ def _show_version(context: click.Context, _parameter: click.Parameter, wanted: b
     },
 )
 @click.option(
+    "--servers",
+    metavar="N",
+    help="Number of servers on this machine. A cluster that has fewer, such as one of rayft.open, "
+    "grows to it. By default those of the data directory start, or three in a new one.",
+)
+@click.option(
     "--server_id",
     metavar="N",
-    help="Start only this server of the coordination file, on this host. Needs both files. "
+    help="Start only this server of the coordination file, on this host. "
     "Without it, all servers of the file start here.",
 )
 @click.option(
@@ -279,7 +295,8 @@ def _show_version(context: click.Context, _parameter: click.Parameter, wanted: b
     metavar="FILE",
     help="JSON object with election_timeout_min, election_timeout_max, heartbeat_interval and "
     "replication_timeout in milliseconds, and log_size_snapshot_threshold in log entries "
-    "(-1: never compact the log). It may have read_lease, in milliseconds.",
+    "(-1: never compact the log). It may have read_lease, in milliseconds. Without the file, "
+    "the defaults apply.",
 )
 @click.option(
     "--port",
@@ -342,6 +359,7 @@ def _show_version(context: click.Context, _parameter: click.Parameter, wanted: b
     help="Show the version and exit.",
 )
 def _command(
+    servers: str | None,
     server_id: str | None,
     coordination_config_file: str | None,
     raft_config_file: str | None,
@@ -370,6 +388,7 @@ def _command(
         queries=read_query_options(**others),
         channel_port=None if channel_port is None else _integer("--channel_port", channel_port),
         check_only=check_only,
+        servers=None if servers is None else _integer("--servers", servers),
         preferred_leaders=_server_ids("--preferred_leader", preferred_leader or ""),
     )
     options.validate()
@@ -406,8 +425,7 @@ def parse(argv: Sequence[str] | None = None) -> Options:
     """
     arguments = list(sys.argv[1:] if argv is None else argv)
     try:
-        with _command.make_context(program_name(), arguments) as context:
-            options = _command.invoke(context)
+        return read_options(arguments)
     except click.exceptions.Exit as end:
         raise SystemExit(end.exit_code) from None
     except click.ClickException as error:
@@ -415,6 +433,12 @@ def parse(argv: Sequence[str] | None = None) -> Options:
         raise SystemExit(BAD_CONFIGURATION_STATUS) from None
     except ConfigurationError as error:
         _end(error)
+
+
+def read_options(arguments: list[str]) -> Options:
+    """Do what ``parse`` does for a program: a wrong value raises ``ConfigurationError``."""
+    with _command.make_context(program_name(), arguments) as context:
+        options = _command.invoke(context)
     assert isinstance(options, Options)
     return options
 
@@ -446,6 +470,11 @@ def plan_launch(options: Options) -> LaunchPlan:
     """
     options.validate()
     mode, coordination, raft = _cluster(options)
+    warnings = [] if mode == "local-default" else list(coordination.warnings)
+    if mode != "one" and coordination.all_loopback and _begins_alone(options):
+        if mode == "all" and len(coordination.members) > 1:
+            warnings.append(_BEGAN_ALONE)
+        coordination = Coordination(coordination.members[:1])
     members = _members_to_start(options, coordination)
     servers = _place(members, options)
     servers = with_channel_ports(servers, coordination, options.channel_port, _machine)
@@ -457,7 +486,7 @@ def plan_launch(options: Options) -> LaunchPlan:
     removed: tuple[int, ...] = ()
     if mode != "one" and coordination.all_loopback:
         servers, removed = _as_the_directories_say(servers, options)
-    warnings = list(coordination.warnings)
+    servers += _new_servers(servers, removed, options)
     if mode == "one" or coordination.all_loopback:
         warnings += bolt_warnings(options.bolt)
     warnings += access_warnings(options.bolt_address, options.bolt)
@@ -474,6 +503,7 @@ def plan_launch(options: Options) -> LaunchPlan:
         options.queries,
         options.bolt,
         options.preferred_leaders,
+        grows=options.servers is not None,
     )
     plan.validate()
     return plan
@@ -485,6 +515,36 @@ def _cluster(options: Options) -> tuple[Mode, Coordination, RaftConfig]:
         return "local-default", _local_cluster(options.port), raft
     coordination = load_coordination(options.coordination_config_file, gaps=options.join)
     return ("all" if options.server_id is None else "one"), coordination, raft
+
+
+def _begins_alone(options: Options) -> bool:
+    """Whether server 1 is the only founder of the cluster in the data directory."""
+    root = options.durability_directory
+    _check_directory(first := _directory_of(root, 1))
+    is_new = not any(root.glob("server_*/raft"))
+    return DataDirectory.began_alone(first) or (
+        is_new and options.servers not in (None, LOCAL_SERVERS)
+    )
+
+
+def _new_servers(
+    present: Sequence[ServerPlan], removed: Sequence[int], options: Options
+) -> tuple[ServerPlan, ...]:
+    """The servers that ``--servers`` asks for beyond the present ones, with unused ids."""
+    missing = (options.servers or len(present)) - len(present)
+    if missing < 0:
+        message = f"the cluster in {options.durability_directory} has {len(present)} servers"
+        remedy = "leave --servers out; memgraph_ha remove-server shrinks a running cluster"
+        refuse_flag(f"--servers {options.servers}", message, remedy)
+    first = max([*removed, *(server.member.server_id for server in present)]) + 1
+    return tuple(_joining(server_id, options) for server_id in range(first, first + missing))
+
+
+def _joining(server_id: int, options: Options) -> ServerPlan:
+    """A server on this machine that is no founder of its cluster."""
+    member = Member(server_id, LOCAL_HOST, LOCAL_RPC_PORT + server_id - 1)
+    directory = _directory_of(options.durability_directory, server_id)
+    return ServerPlan(member, directory, _added_bolt_port(options.port, server_id), joins=True)
 
 
 def _local_cluster(bolt_port: int) -> Coordination:
@@ -555,10 +615,7 @@ def _as_the_directories_say(
     plans = {server.member.server_id: server for server in servers}
     for server_id in _ids_of_directories(options.durability_directory):
         if server_id not in plans:
-            member = Member(server_id, LOCAL_HOST, LOCAL_RPC_PORT)
-            directory = _directory_of(options.durability_directory, server_id)
-            port = _added_bolt_port(options.port, server_id)
-            plans[server_id] = ServerPlan(member, directory, port, joins=True)
+            plans[server_id] = _joining(server_id, options)
     removed = []
     for server_id, plan in sorted(plans.items()):
         identity = DataDirectory.inspect(plan.directory, server_id)

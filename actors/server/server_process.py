@@ -105,6 +105,11 @@ class ServerProcess:
     def _open(self) -> None:
         settings = self._settings
         self._directory = DataDirectory.open(Path(settings.directory), settings.server_id)
+        if (
+            settings.voters == (settings.server_id,)
+            and not (self._directory.path / "raft").exists()
+        ):
+            self._directory.begin_alone()
         self._channels = Channels(settings.server_id)
         self._transport = Transport(
             settings.server_id,

@@ -17,7 +17,7 @@ INTRODUCTION = """# Python API
 These are all names of `import rayft`. The [Python guide](../guides/python.md) shows them in use."""
 
 # The names that come first, in the order in which a program meets them. Errors come last.
-FIRST = ("connect", "Database", "Transaction", "Branch", "Result", "Record")
+FIRST = ("connect", "open", "Database", "Transaction", "Branch", "Result", "Record")
 SIGNATURE_COLUMNS_MAX = 100
 
 
@@ -26,7 +26,7 @@ def python_page() -> str:
         place = FIRST.index(name) if name in FIRST else len(FIRST)
         return place, _is_error(getattr(rayft, name)), name
 
-    names = sorted(rayft.__all__, key=rank)
+    names = sorted([*rayft.__all__, "open"], key=rank)
     parts = [INTRODUCTION, ", ".join(f"[{name}](#{name.lower()})" for name in names)]
     for name in names:
         value = getattr(rayft, name)

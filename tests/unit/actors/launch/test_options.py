@@ -64,19 +64,16 @@ BAD_FLAGS: dict[str, tuple[list[str], list[str]]] = {
     "channel port of all": (["--channel_port=9999"], ["one server's", "with --server_id"]),
     "id without files": (
         ["--server_id", "1"],
-        ["--server_id needs --coordination_config_file and --raft_config_file", "leave"],
+        ["--server_id needs --coordination_config_file", "leave"],
     ),
     "id without coordination": (
         ["--server_id", "1", "--raft_config_file", "r.json"],
         ["--server_id needs --coordination_config_file", "add --coordination_config_file"],
     ),
-    "id without raft": (
-        ["--server_id", "1", "--coordination_config_file", "c.json"],
-        ["--server_id needs --raft_config_file", "add --raft_config_file"],
-    ),
-    "coordination without raft": (
-        ["--coordination_config_file", "c.json"],
-        ["--coordination_config_file needs --raft_config_file", "add --raft_config_file"],
+    "no servers": (["--servers=0"], ["--servers", "from 1 to 7"]),
+    "servers and a file": (
+        ["--servers=5", "--coordination_config_file", "c.json"],
+        ["--coordination_config_file lists the servers"],
     ),
     "all hosts": (["--import_hosts=*"], ["--import_hosts", "is not a host"]),
     "host as URL": (["--import_hosts=https://files"], ["--import_hosts", "without https://"]),
