@@ -1,4 +1,4 @@
-"""Frames of pandas, polars and Arrow behind one interface: named columns, read in slices.
+"""Frames of pandas, polars and Arrow, and lists of dictionaries, as named columns read in slices.
 
 A missing value is ``None``. What is missing is decided by the frame's own library: pandas counts
 NaN among them, while polars and Arrow have a null beside NaN. None of these libraries is imported
@@ -65,11 +65,13 @@ class Frame:
             table = table if library else needed("pyarrow").table(table)
             readers = (partial(_arrow_values, column) for column in table.columns)
             columns, count = list(zip(table.schema.names, readers, strict=True)), table.num_rows
+        elif isinstance(frame, list | tuple | Iterator):
+            rows = list(frame)
+            columns, count = _dictionary_columns(rows), len(rows)
         else:
             raise FrameError(
-                f"a frame of pandas, polars or Arrow is needed, not {type(frame).__name__}. "
-                "pandas.DataFrame(...) makes one of a Series, lists or dictionaries. "
-                "Nothing was written."
+                "a list of dictionaries, or a frame of pandas, polars or Arrow is needed, not "
+                f"{type(frame).__name__}. Nothing was written."
             )
         names = [name for name, _ in columns]
         if twice := [name for name in names if names.count(name) > 1]:
@@ -138,6 +140,24 @@ def _library_of_class(kind: type, classes: tuple[str, ...]) -> str:
 
 def _listed_values(cells: Sequence[Any], start: int, stop: int) -> list[Any]:
     return list(cells[start:stop])
+
+
+def _dictionary_columns(rows: list[Any]) -> Columns:
+    """A column for each key of any row. A row that lacks the key has a missing value there."""
+    keys: dict[Any, Any] = {}
+    for number, row in enumerate(rows):
+        if not isinstance(row, Mapping):
+            raise FrameError(
+                f"row {number} is of type {type(row).__name__}, and each row must be a dictionary. "
+                "Nothing was written."
+            )
+        keys.update(row)
+    return [(_column_name(key), partial(_dictionary_values, rows, key)) for key in keys]
+
+
+def _dictionary_values(rows: list[Any], key: Any, start: int, stop: int) -> list[Any]:
+    values = [row.get(key) for row in rows[start:stop]]
+    return values if _PLAIN.issuperset(map(type, values)) else list(map(cell_value, values))
 
 
 def _arrow_values(column: Any, start: int, stop: int) -> list[Any]:

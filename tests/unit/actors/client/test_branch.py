@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from bolt_cluster import BoltCluster
+from both_kinds import Servers, new_handle
 
 import rayft
 from rayft.actors.cli.export_command import export
@@ -27,14 +28,14 @@ ROOT = Path(__file__).parents[4]
 
 
 @pytest.fixture(scope="module")
-def cluster() -> Iterator[BoltCluster]:
+def cluster() -> Iterator[Servers]:
     with BoltCluster(3) as running:
         yield running
 
 
 @pytest.fixture
-def db(cluster: BoltCluster) -> Iterator[rayft.Database]:
-    with rayft.connect(cluster.address()) as handle:
+def db(cluster: Servers) -> Iterator[rayft.Database]:
+    with new_handle(cluster) as handle:
         handle.query("MATCH (n) DETACH DELETE n")
         handle.query("CREATE (:Item {name: 'a', price: 1})")
         yield handle
@@ -101,7 +102,7 @@ def test_names_and_expiry(db: rayft.Database) -> None:
 
 
 def test_a_failed_drop_does_not_hide_the_error_of_the_block(
-    cluster: BoltCluster, db: rayft.Database
+    cluster: Servers, db: rayft.Database
 ) -> None:
     own = rayft.connect(cluster.address())
     with pytest.raises(KeyError) as caught, own.branch("left"):
@@ -125,7 +126,7 @@ def test_with_asyncio(db: rayft.Database) -> None:
 
 
 def test_the_fixtures_as_the_manual_shows_them(
-    cluster: BoltCluster, db: rayft.Database, tmp_path: Path
+    cluster: Servers, db: rayft.Database, tmp_path: Path
 ) -> None:
     page = (ROOT / "docs" / "guides" / "python.md").read_text("utf-8")
     for name, code in re.findall(r"^```py\n# (\w+\.py)\n(.*?)^```", page, re.DOTALL | re.MULTILINE):
@@ -148,7 +149,7 @@ def test_other_projects_get_no_plugin() -> None:
 
 
 def test_the_shell(
-    cluster: BoltCluster, db: rayft.Database, capsys: pytest.CaptureFixture[str]
+    cluster: Servers, db: rayft.Database, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with db.branch("trial") as trial, cluster.driver() as driver:
         script = ":use neo4j@trial\nMATCH (i) SET i.price = 7;\nCALL rayft.branch.diff();"
@@ -166,7 +167,7 @@ def test_the_shell(
 
 
 def test_export_and_import_take_a_branch(
-    cluster: BoltCluster, db: rayft.Database, tmp_path: Path
+    cluster: Servers, db: rayft.Database, tmp_path: Path
 ) -> None:
     with db.branch() as source, db.branch() as target:
         source.query("MATCH (i:Item) SET i.price = 8")
@@ -181,7 +182,7 @@ def test_export_and_import_take_a_branch(
 
 @pytest.mark.parametrize(("answer", "customers"), [("n", 3), ("y", 2)])
 def test_the_example(
-    cluster: BoltCluster,
+    cluster: Servers,
     db: rayft.Database,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],

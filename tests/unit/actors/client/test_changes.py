@@ -6,22 +6,21 @@ import asyncio
 from collections.abc import Iterator
 
 import pytest
-from bolt_cluster import BoltCluster
+from both_kinds import KINDS, Servers, new_handle, started
 
 import rayft
 
 ENABLE = "ALTER DATABASE neo4j SET OPTION txLogEnrichment 'DIFF'"
 
 
-@pytest.fixture(scope="module")
-def cluster() -> Iterator[BoltCluster]:
-    with BoltCluster() as running:
-        running.leader()
+@pytest.fixture(scope="module", params=KINDS)
+def cluster(request: pytest.FixtureRequest) -> Iterator[Servers]:
+    with started(request.param) as running:
         yield running
 
 
-def test_changes_for_a_program(cluster: BoltCluster) -> None:
-    with rayft.connect(f"neo4j://{cluster.address()}") as db:
+def test_changes_for_a_program(cluster: Servers) -> None:
+    with new_handle(cluster) as db:
         with pytest.raises(rayft.QueryError, match="txLogEnrichment"):
             db.changes()
         db.query(ENABLE)

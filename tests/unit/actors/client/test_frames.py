@@ -22,7 +22,7 @@ import pandas as pd
 import polars as pl
 import pyarrow as pa
 import pytest
-from bolt_cluster import BoltCluster
+from both_kinds import KINDS, new_handle, started
 
 import rayft
 from rayft import ImportSummary
@@ -31,12 +31,10 @@ from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost
 from rayft.actors.transfer.tables import frame_tables
 
 
-@pytest.fixture(scope="module")
-def handle() -> Iterator[rayft.Database]:
-    with BoltCluster() as running:
-        running.leader()
-        with rayft.connect(f"neo4j://{running.address()}") as connected:
-            yield connected
+@pytest.fixture(scope="module", params=KINDS)
+def handle(request: pytest.FixtureRequest) -> Iterator[rayft.Database]:
+    with started(request.param) as running, new_handle(running) as connected:
+        yield connected
 
 
 @pytest.fixture
@@ -203,7 +201,8 @@ def test_rows_update_their_nodes(db: rayft.Database) -> None:
         (in_arrow(2**63, pa.uint64()), None, "row 0.*'x'.*64 bits"),
         (in_arrow(2**40, pa.timestamp("s", "Mars/Base")), None, "column 'x'"),
         (pl.DataFrame({"": [1]}), None, "has no name"),
-        ([{"a": 1}], None, "not list"),
+        ({"a": 1}, None, "not dict"),
+        ([{"a": 1}, [2]], None, "row 1 is of type list"),
         (SALES["shop"], None, "not Series"),
     ],
 )
@@ -281,7 +280,8 @@ def test_a_lost_answer_doubles_nothing(db: rayft.Database, monkeypatch: pytest.M
 
     def sometimes_lost(connection: BoltConnection) -> dict[str, Any]:
         answer = succeeded(connection)
-        if next(answers) % 3 == 0:
+        greets_in_process = not connection.endpoint.port and "fields" not in answer
+        if not greets_in_process and next(answers) % 3 == 0:
             raise ConnectionLost("the cable was pulled", sent=True)
         return answer
 

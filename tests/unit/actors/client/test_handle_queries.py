@@ -11,21 +11,21 @@ from typing import Any
 
 import pytest
 from bolt_cluster import BoltCluster
+from both_kinds import KINDS, Servers, new_handle, started
 
 import rayft
 from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost
 
 
-@pytest.fixture(scope="module")
-def cluster() -> Iterator[BoltCluster]:
-    with BoltCluster() as running:
-        running.leader()
+@pytest.fixture(scope="module", params=KINDS)
+def cluster(request: pytest.FixtureRequest) -> Iterator[Servers]:
+    with started(request.param) as running:
         yield running
 
 
 @pytest.fixture
-def db(cluster: BoltCluster) -> Iterator[rayft.Database]:
-    with rayft.connect(f"neo4j://{cluster.address()}") as handle:
+def db(cluster: Servers) -> Iterator[rayft.Database]:
+    with new_handle(cluster) as handle:
         handle.query("MATCH (n) DETACH DELETE n")
         yield handle
 
@@ -280,7 +280,7 @@ def test_a_function_that_would_not_run_is_refused(db: rayft.Database) -> None:
     assert list(db.execute_read(lambda tx: (row[0] for row in tx.query("RETURN 1")))) == [1]
 
 
-def test_a_bookmark_is_handed_to_another_handle(cluster: BoltCluster, db: rayft.Database) -> None:
+def test_a_bookmark_is_handed_to_another_handle(cluster: Servers, db: rayft.Database) -> None:
     db.query("CREATE ()")
     with rayft.connect(f"bolt://{cluster.address(2)}") as other:
         other.seen(db.bookmark)
@@ -308,7 +308,7 @@ def test_a_request_that_breaks_each_connection_is_given_up(
         pass
 
 
-def test_a_closed_handle_says_so(cluster: BoltCluster) -> None:
+def test_a_closed_handle_says_so(cluster: Servers) -> None:
     with rayft.connect(f"bolt://{cluster.address()}") as db:
         pass
     for call in (lambda: db.query("RETURN 1"), db.servers, db.transaction, db.check_open):

@@ -10,7 +10,6 @@ from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-import pyarrow
 import pytest
 
 import rayft
@@ -78,7 +77,7 @@ CALLS = {
     "with USE": (lambda db: db.query(f"USE neo4j {DELETE}"), "was stopped"),
     "in batches": (lambda db: db.query(IN_BATCHES), "was stopped"),
     "function": (lambda db: db.execute_write(lambda tx: tx.query(DELETE)), "rolled back"),
-    "write": (lambda db: db.write(pyarrow.table({"x": [1]}), DELETE), "The first 0 of 1 rows"),
+    "write": (lambda db: db.write([{"x": 1}], DELETE), "The first 0 of 1 rows"),
 }
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 import neo4j
 import pytest
 from bolt_cluster import BoltCluster
+from both_kinds import KINDS, Servers, new_handle, started
 from neo4j.exceptions import ClientError
 
 import rayft
@@ -25,16 +26,15 @@ PAGE = (Path(__file__).parents[4] / "docs/guides/past.md").read_text()
 NAMES = "MATCH (n) RETURN n.name ORDER BY n.name"
 
 
-@pytest.fixture(scope="module")
-def cluster() -> Iterator[BoltCluster]:
-    with BoltCluster(3) as running:
-        running.leader()
+@pytest.fixture(scope="module", params=KINDS)
+def cluster(request: pytest.FixtureRequest) -> Iterator[Servers]:
+    with started(request.param) as running:
         yield running
 
 
 @pytest.fixture
-def db(cluster: BoltCluster) -> Iterator[rayft.Database]:
-    with rayft.connect(cluster.address()) as handle:
+def db(cluster: Servers) -> Iterator[rayft.Database]:
+    with new_handle(cluster) as handle:
         handle.query("CREATE OR REPLACE DATABASE neo4j OPTIONS {pastRetention: '36 h'}")
         handle.query("CREATE (:Item {name: 'old'})")
         yield handle
@@ -51,7 +51,7 @@ def names(db: rayft.Database) -> list[str]:
     return [row[0] for row in db.query(NAMES)]
 
 
-def test_the_guide_runs(cluster: BoltCluster) -> None:
+def test_the_guide_runs(cluster: Servers) -> None:
     mistake, undoing, erasing = re.findall(r"```cypher\n(.*?)```", PAGE, re.S)
     (program,) = re.findall(r"```python\n(.*?)```", PAGE, re.S)
     bought = "MATCH (c:Customer)-[r:BOUGHT]->(p) RETURN c.name, r.count, p.name, id(c)"
@@ -79,7 +79,7 @@ def test_the_guide_runs(cluster: BoltCluster) -> None:
             run(NAMES, f"shop@{variables['before']}")
 
 
-def test_a_driver_reads_the_past_on_each_server(cluster: BoltCluster, db: rayft.Database) -> None:
+def test_a_driver_reads_the_past_on_each_server(cluster: Servers, db: rayft.Database) -> None:
     bookmark, moment = overwrite(db)
     for server, position in zip((1, 2, 3), (bookmark, moment.isoformat(), bookmark), strict=True):
         name = f"memgraph@{position}"
@@ -111,7 +111,7 @@ def test_the_handle_reads_and_branches_the_past(db: rayft.Database) -> None:
 
 
 def test_the_shell_export_and_backup_take_a_past_state(
-    cluster: BoltCluster, db: rayft.Database, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    cluster: Servers, db: rayft.Database, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     name, address = f"neo4j@{overwrite(db)[1].isoformat()}", ["-a", cluster.address()]
     assert shell([*address, "-c", f":use {name}\n{NAMES};"]) == 0

@@ -9,7 +9,7 @@ from typing import Any
 
 import pyarrow as pa
 import pytest
-from bolt_cluster import BoltCluster
+from both_kinds import KINDS, new_handle, started
 
 import rayft
 
@@ -18,16 +18,14 @@ FIRST = 256
 UTC = datetime.UTC
 
 
-@pytest.fixture(scope="module")
-def db() -> Iterator[rayft.Database]:
-    with BoltCluster() as running:
-        running.leader()
-        with rayft.connect(f"neo4j://{running.address()}") as handle:
-            handle.query(
-                "CREATE (a:Person {name: 'Ada', labels: 7})-[:KNOWS {weight: 0.5}]->(b:Person),"
-                "(b)-[:KNOWS]->(a)"
-            )
-            yield handle
+@pytest.fixture(scope="module", params=KINDS)
+def db(request: pytest.FixtureRequest) -> Iterator[rayft.Database]:
+    with started(request.param) as running, new_handle(running) as handle:
+        handle.query(
+            "CREATE (a:Person {name: 'Ada', labels: 7})-[:KNOWS {weight: 0.5}]->(b:Person),"
+            "(b)-[:KNOWS]->(a)"
+        )
+        yield handle
 
 
 POINT = pa.struct([("srid", pa.int64()), ("x", pa.float64()), ("y", pa.float64())])
