@@ -37,6 +37,7 @@ from __future__ import annotations
 import mmap
 import threading
 from collections.abc import Hashable
+from contextlib import suppress
 from functools import cache
 from itertools import pairwise
 from typing import Any, NamedTuple
@@ -44,6 +45,7 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.cells.page_table import CellPages
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.stored.blocks import Block, Extent
@@ -658,8 +660,11 @@ class Chunked:
         chunks = self.chunks.copy()
         unread = [number for number in order if not chunks[number].is_read]
         dirty = np.zeros(order[-1] + 3, np.bool_)
-        if not worth_reading(len(unread), len(order)):
-            for number in unread:
+        for number in unread:
+            if worth_reading(len(unread), len(order)):
+                with suppress(CorruptionError):  # whoever needs the chunk's cells gets the error
+                    chunks[number].load()
+            if not chunks[number].is_read:
                 dirty[number + 1] = True
                 del chunks[number]
         layers = {number: chunk.layers() for number, chunk in chunks.items()}

@@ -14,7 +14,8 @@ is written must not be changed meanwhile: write a fork.
 
 Sections come in this order: META (names, schema, next ids), NODES (liveness), LABEL per label,
 NODE_COLUMN per key, RELATIONSHIPS, RELATIONSHIP_COLUMN per key, END (the number of sections). A
-column's strings and objects are written once for each section and referred to by number.
+column's strings and objects are written once for each section and referred to by number. Sparse
+cells (``cells/tables.py``) follow the arrays of their table, in a section for each chunk and name.
 Adjacency and indexes are rebuilt from the tables: they are larger than what they come from.
 
 Measured on 100,000 nodes with seven properties and 500,000 relationships (33 MB): Zstandard 1 gives
@@ -44,14 +45,18 @@ import zstandard
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
-from rayft.graph.storage.bitmaps import Bitmap, scan_chunks
+from rayft.graph.storage.bitmaps import Bitmap
 from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
+from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.storage.cells.portions import portions, sizes_of
 from rayft.graph.storage.cells.properties import Properties
-from rayft.graph.storage.cells.tables import DENSE_CELLS_MIN
-from rayft.graph.storage.cells.tagged_cells import TagArray
+from rayft.graph.storage.cells.sparse_cells import SparseCells
+from rayft.graph.storage.cells.tables import DENSE_CELLS_MIN, by_name
+from rayft.graph.storage.cells.tagged_cells import TagArray, TaggedCells
 from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked, Epoch
 from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
+from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.upkeep import Saved, build_index, range_entries
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
@@ -101,6 +106,10 @@ class _Tag(IntEnum):
     PROJECTIONS = 9
 
 
+# A section's bytes come whole, or in parts that are made one after the other.
+_Section = tuple[_Tag, bytes | Iterator[bytes]]
+
+
 # writing
 
 
@@ -111,10 +120,13 @@ def write_snapshot(root: Root) -> Iterator[bytes]:
     count = 0
     for tag, raw in _sections(root, version):
         count += 1
-        last = max(0, len(raw) - 1) // _FRAME_BYTES_MAX
-        for part in range(last + 1):
-            piece = raw[part * _FRAME_BYTES_MAX : (part + 1) * _FRAME_BYTES_MAX]
-            yield _framed(tag, piece, goes_on=part < last)
+        frame = bytearray()
+        for part in [raw] if isinstance(raw, bytes) else raw:
+            frame += part
+            while len(frame) > _FRAME_BYTES_MAX:
+                yield _framed(tag, bytes(frame[:_FRAME_BYTES_MAX]), goes_on=True)
+                del frame[:_FRAME_BYTES_MAX]
+        yield _framed(tag, bytes(frame), goes_on=False)
     yield _framed(_Tag.END, struct.pack("<Q", count), goes_on=False)
 
 
@@ -140,14 +152,14 @@ def _version(root: Root) -> int:
     return 2 if plain else 3
 
 
-def _sections(root: Root, version: int) -> Iterator[tuple[_Tag, bytes]]:
+def _sections(root: Root, version: int) -> Iterator[_Section]:
     yield _Tag.META, _meta(root, version)
     yield from _bitmap_sections(_Tag.NODES, 0, root.alive)
-    for number in root.labels_members.used():
-        yield from _bitmap_sections(_Tag.LABEL, number, root.labels_members.as_array(number))
-    for number in root.node_columns.used():
-        column = root.node_columns.as_array(number)
-        yield from _column_sections(_Tag.NODE_COLUMN, number, column)
+    for number, members in sorted(root.labels_members.arrays.items()):
+        yield from _bitmap_sections(_Tag.LABEL, number, members)
+    for number, chunks, tags, _ in _sparse_batches(root.labels_members.sparse):
+        yield _Tag.LABEL, _bitmap_section(number, chunks, tags.reshape(-1, CHUNK_IDS))
+    yield from _property_sections(_Tag.NODE_COLUMN, root.node_columns)
     for numbers in _batches(root.table):
         out = bytearray()
         for chunk in numbers:
@@ -158,9 +170,7 @@ def _sections(root: Root, version: int) -> Iterator[tuple[_Tag, bytes]]:
             for array, form in zip(cells, ("<i4", "<i8", "<i8"), strict=True):
                 out += array[offsets].astype(form).tobytes()
         yield _Tag.RELATIONSHIPS, bytes(out)
-    for number in root.relationship_columns.used():
-        column = root.relationship_columns.as_array(number)
-        yield from _column_sections(_Tag.RELATIONSHIP_COLUMN, number, column)
+    yield from _property_sections(_Tag.RELATIONSHIP_COLUMN, root.relationship_columns)
     if version >= 5:
         yield from ((_Tag.CHANGES, part) for part in log_parts(root.changes))
     yield from ((_Tag.PROJECTIONS, part) for part in catalog_parts(root.projections))
@@ -179,36 +189,73 @@ def _column_batches(column: Column) -> Iterator[list[int]]:
     return iter([[number] for number in column.order()])
 
 
-def _bitmap_sections(tag: _Tag, number: int, members: Bitmap) -> Iterator[tuple[_Tag, bytes]]:
-    for numbers in _batches(members):
-        out = bytearray(struct.pack("<I", number))
-        for chunk in numbers:
-            out += struct.pack("<Q", chunk)
-            out += np.packbits(members.chunks[chunk].arrays[0]).tobytes()
-        yield tag, bytes(out)
+def _sparse_batches(sparse: SparseCells) -> Iterator[tuple[int, list[int], TagArray, IntArray]]:
+    """Yield a name, some chunks, the tags of all their ids, and the cells that are not null."""
+    for number in sorted(sparse.chunks):
+        arrays = sparse.chunks[number].arrays()
+        offsets = arrays.offsets
+        for name, rows in by_name(np.arange(arrays.size), arrays.names.astype(np.int64)):
+            tags = np.zeros(CHUNK_IDS, dtype=np.uint8)
+            tags[offsets[rows]] = arrays.tags[rows]
+            yield name, [number], tags, arrays.cells[rows]
 
 
-def _column_sections(tag: _Tag, number: int, column: Column) -> Iterator[tuple[_Tag, bytes]]:
-    for numbers in _column_batches(column):
-        chunks = [column.chunks[chunk].arrays for chunk in numbers]
-        tags = np.concatenate([arrays[0] for arrays in chunks])
-        cells = np.concatenate([arrays[1] for arrays in chunks])
-        out = bytearray(struct.pack("<II", number, len(numbers)))
-        out += np.array(numbers, dtype="<u8").tobytes()
-        out += tags.tobytes()
-        plain = (tags != NULL) & (tags < STRING)
-        for heap_tag in (STRING, OBJECT):
-            rows = np.flatnonzero(tags == heap_tag)
-            codes, local = np.unique(cells[rows], return_inverse=True)
-            out += struct.pack("<I", len(codes))
-            if len(codes):
-                values = column.heap.peek(codes)
-                write_vector(
-                    out, Vector(Kind.STRING if heap_tag == STRING else Kind.OBJECT, values)
-                )
-                out += local.astype("<u4").tobytes()
-        out += cells[plain].astype("<i8").tobytes()
-        yield tag, bytes(out)
+def _bitmap_sections(tag: _Tag, number: int, members: Bitmap) -> Iterator[_Section]:
+    for chunks in _batches(members):
+        yield tag, _bitmap_section(number, chunks, [members.chunks[c].arrays[0] for c in chunks])
+
+
+def _bitmap_section(number: int, chunks: list[int], members: Iterable[Any]) -> bytes:
+    out = bytearray(struct.pack("<I", number))
+    for chunk, bits in zip(chunks, members, strict=True):
+        out += struct.pack("<Q", chunk) + np.packbits(bits).tobytes()
+    return bytes(out)
+
+
+def _property_sections(tag: _Tag, columns: Properties) -> Iterator[_Section]:
+    for key, column in sorted(columns.arrays.items()):
+        for chunks in _column_batches(column):
+            fields = zip(*[column.chunks[chunk].arrays for chunk in chunks], strict=True)
+            tags, cells = map(np.concatenate, fields)
+            yield tag, _column_section(key, chunks, tags, cells[tags != NULL], column.heap)
+    for batch in _sparse_batches(columns.sparse):
+        yield tag, _column_section(*batch, columns.sparse.heap)
+
+
+def _column_section(
+    key: int, chunks: list[int], tags: TagArray, cells: IntArray, heap: Heap
+) -> Iterator[bytes]:
+    """Yield the parts of a section. ``cells`` are those whose tags are not null."""
+    yield struct.pack(f"<II{len(chunks)}Q", key, len(chunks), *chunks) + tags.tobytes()
+    tags = tags[tags != NULL]
+    for tag, kind in ((STRING, Kind.STRING), (OBJECT, Kind.OBJECT)):
+        numbers = cells[tags == tag]
+        codes = distinct(numbers)
+        yield struct.pack("<I", len(codes))
+        if len(codes):
+            yield from _vector_parts(heap, codes, kind)
+            yield codes.searchsorted(numbers).astype("<u4").tobytes()
+    yield cells[tags < STRING].astype("<i8").tobytes()
+
+
+def _vector_parts(heap: Heap, numbers: IntArray, kind: Kind) -> Iterator[bytes]:
+    """Yield what ``write_vector`` makes of some values, without holding many large ones."""
+
+    def encoded(some: IntArray) -> bytes:
+        out = bytearray()
+        write_vector(out, Vector(kind, heap.peek(some)))
+        return bytes(out)
+
+    parts = [numbers[part] for part in portions(sizes_of(heap, numbers))]
+    if len(parts) == 1:
+        yield encoded(numbers)
+        return
+    head, length_bytes = encoded(numbers[:0]), 4 if kind is Kind.STRING else 0
+    yield head
+    for some in parts if length_bytes else ():  # the lengths of all strings come first
+        yield encoded(some)[len(head) : len(head) + length_bytes * len(some)]
+    for some in parts:
+        yield encoded(some)[len(head) + length_bytes * len(some) :]
 
 
 def describe(root: Root) -> bytes:
@@ -468,41 +515,23 @@ class _Loader:
         if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers):
             self._column(columns.array_to_load(key), numbers, tags, reader)
             return
-        column = Column(Epoch())
-        self._column(column, numbers, tags, reader)
-        ids = scan_chunks(column, 0, column.count)[0]
-        if columns.write(key, ids, column.vector(ids)):
+        rows, chunks = np.flatnonzero(tags), np.array(numbers, dtype=np.int64)
+        if not all(number < ID_MAX >> CHUNK_BITS for number in numbers) or len({*numbers}) < len(
+            numbers
+        ):
+            raise CorruptionError("a chunk occurs twice or is out of range")
+        ids, held = (chunks[rows >> CHUNK_BITS] << CHUNK_BITS) + rows % CHUNK_IDS, TaggedCells()
+        cells = _read_cells(held, tags[rows], reader)
+        if columns.write(key, ids, held.vector_of(tags[rows], cells)):
             raise CorruptionError("an entity has a property twice")
 
     def _column(self, column: Column, numbers: list[int], tags: TagArray, reader: Reader) -> None:
-        counts = np.bincount(tags, minlength=TAGS)
-        if len(counts) > TAGS:
-            raise CorruptionError(f"unknown tag {len(counts) - 1} of a value")
-        cells = np.zeros(len(tags), dtype=np.int64)
-        for heap_tag in (STRING, OBJECT):
-            rows = np.flatnonzero(tags == heap_tag)
-            distinct = reader.u32()
-            if distinct > len(rows):
-                raise CorruptionError(f"{distinct} values for {len(rows)} cells")
-            if not distinct:
-                continue
-            values = reader.vector(distinct).data.tolist()
-            heap = column.heap
-            codes = (
-                heap.strings(values)
-                if heap_tag == STRING
-                else np.array([heap.add(value) for value in values], dtype=np.int64)
-            )
-            cells[rows] = codes[reader.array("<u4", len(rows))]
-        plain = np.flatnonzero((tags != NULL) & (tags < STRING))
-        cells[plain] = reader.array("<i8", len(plain))
+        cells = _read_cells(column, tags, reader)
         for position, number in enumerate(numbers):
             own_tags, own_cells = column.own(self._new_chunk(column, number))
             start = position * CHUNK_IDS
             own_tags[:] = tags[start : start + CHUNK_IDS]
             own_cells[:] = cells[start : start + CHUNK_IDS]
-        for tag in range(1, TAGS):
-            column.counts[tag] += counts.item(tag)
 
     def _relationships(self, reader: Reader) -> None:
         root = self.root
@@ -543,6 +572,34 @@ class _Loader:
         root.schema = Schema(indexes, {rule.name: rule for rule in self.constraints})
         root.ranges = range_entries(root, root.schema, {})
         return root
+
+
+def _read_cells(owner: TaggedCells, tags: TagArray, reader: Reader) -> IntArray:
+    """Read the cells that have these tags. ``owner`` counts them, and its heap takes values."""
+    counts = np.bincount(tags, minlength=TAGS)
+    if len(counts) > TAGS:
+        raise CorruptionError(f"unknown tag {len(counts) - 1} of a value")
+    cells = np.zeros(len(tags), dtype=np.int64)
+    for heap_tag in (STRING, OBJECT):
+        rows = np.flatnonzero(tags == heap_tag)
+        count = reader.u32()
+        if count > len(rows):
+            raise CorruptionError(f"{count} values for {len(rows)} cells")
+        if not count:
+            continue
+        values = reader.vector(count).data.tolist()
+        heap = owner.heap
+        codes = (
+            heap.strings(values)
+            if heap_tag == STRING
+            else np.array([heap.add(value) for value in values], dtype=np.int64)
+        )
+        cells[rows] = codes[reader.array("<u4", len(rows))]
+    plain = np.flatnonzero((tags != NULL) & (tags < STRING))
+    cells[plain] = reader.array("<i8", len(plain))
+    for tag in range(1, TAGS):
+        owner.counts[tag] += counts.item(tag)
+    return cells
 
 
 def _name(reader: Reader, names: Names) -> int:

@@ -48,8 +48,8 @@ class CellArrays(NamedTuple):
     cells: IntArray
 
     @staticmethod
-    def of_name(name: int, offsets: IntArray, tags: TagArray, cells: IntArray) -> CellArrays:
-        """The cells of one name at distinct offsets, which may come in any order."""
+    def of(name: int | IntArray, offsets: IntArray, tags: TagArray, cells: IntArray) -> CellArrays:
+        """Distinct cells of one name or of one name each, which may come in any order."""
         places = (offsets << _NAME_BITS | name).astype(np.uint32)
         return CellArrays(places, tags, cells).take(places.argsort())
 
