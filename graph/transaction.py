@@ -20,7 +20,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.cypher.analysis.remarks import notifications_of
-from rayft.graph.cypher.codegen import Policy
+from rayft.graph.cypher.codegen import NEVER, Policy, run_piece
 from rayft.graph.cypher.explain import describe
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.operators.parts import divisible_scan
@@ -397,6 +397,8 @@ class Transaction:
             one_step=executable.one_step,
             open=self._explicit,
         )
+        if self._engine.code_generation is not NEVER and execution.profile is None:
+            writer.run_piece = run_piece if writer.may_write_in_parts else None
         execution.writer = writer
         batches: list[Batch] = []
         try:

@@ -1,5 +1,6 @@
 """Small statements that run often, as generated Python functions. See ``DESIGN.md`` here."""
 
+from rayft.graph.cypher.codegen.pieces import run_piece
 from rayft.graph.cypher.codegen.policy import ADAPTIVE, ALWAYS, NEVER, Generated, Policy
 
-__all__ = ["ADAPTIVE", "ALWAYS", "NEVER", "Generated", "Policy"]
+__all__ = ["ADAPTIVE", "ALWAYS", "NEVER", "Generated", "Policy", "run_piece"]

@@ -18,10 +18,7 @@ from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FallbackError, Run
 from rayft.graph.cypher.codegen.source import tuple_of
-from rayft.graph.cypher.effects import (
-    is_random,
-    reads_structure,
-)
+from rayft.graph.cypher.effects import is_random, reads_structure
 from rayft.graph.cypher.expressions import collections
 from rayft.graph.cypher.expressions.comparison import (
     COMPARED_AS_IN_PYTHON,

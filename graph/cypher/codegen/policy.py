@@ -26,7 +26,10 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.single.overlay import NeedsRootError
 
-__all__ = ["ADAPTIVE", "ALWAYS", "NEVER", "Generated", "Policy"]
+__all__ = ["ADAPTIVE", "ALWAYS", "GIVEN_UP", "NEVER", "Generated", "Policy", "break_even_steps"]
+
+# What ends a generated function's run, after which the operators do its work.
+GIVEN_UP = (FallbackError, NeedsRootError, GraphError, OverflowError)
 
 # The fixed cost of the operators in steps: of a statement, of an operator that reads, and of the
 # others. Those that change entities pay for each chunk that a few rows touch. The limit keeps the
@@ -105,9 +108,7 @@ class Generated:
 
     def _generate(self, policy: Policy) -> None:
         plan = self._plan[0]
-        self._break_even = min(
-            _STATEMENT_STEPS + sum(map(_fixed_steps, walk(plan))), _BREAK_EVEN_MAX
-        )
+        self._break_even = break_even_steps(plan)
         if (
             policy.adaptive
             and _most_rows(plan) > _ESTIMATE_SLACK * policy.overrun * self._break_even
@@ -137,7 +138,7 @@ class Generated:
         try:
             run.check_limits()
             columns = self._program.function(run, graph, parameters)
-        except (FallbackError, NeedsRootError, GraphError, OverflowError):
+        except GIVEN_UP:
             self._balance = max(self._balance - run.steps, -_BALANCE_RUNS * steps_max)
             return None
         finally:
@@ -145,6 +146,11 @@ class Generated:
         saved = self._break_even - run.steps
         self._balance = min(self._balance + saved, _BALANCE_RUNS * steps_max)
         return columns
+
+
+def break_even_steps(plan: p.Plan) -> int:
+    """The steps that take as long as the fixed cost of one run of a plan's operators."""
+    return min(_STATEMENT_STEPS + sum(map(_fixed_steps, walk(plan))), _BREAK_EVEN_MAX)
 
 
 def _fixed_steps(plan: p.Plan) -> int:

@@ -23,7 +23,7 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.procedures.procedures import Procedures
 from rayft.graph.cypher.syntax import FunctionCall
 
-__all__ = ["Program", "generate"]
+__all__ = ["Program", "generate", "new_generator"]
 
 _PRODUCERS: dict[Any, Any] = {
     **scans.PRODUCERS,
@@ -109,11 +109,7 @@ def generate(
     Raises:
         NotGeneratedError: the plan can only be run by its operators.
     """
-    for name in _called(plan):
-        # A run that falls back would call these twice, and they may do anything.
-        if name in functions or name.startswith("apoc.cypher."):
-            raise NotGeneratedError(f"the statement calls {name}()")
-    g = Generator(_producer_of, procedures, functions)
+    g = new_generator(plan, procedures, functions)
     lists = [g.assign("[]") for _ in columns]
     with g.rows(plan, Enclosing({})) as row:
         for name, values in zip(columns, lists, strict=True):
@@ -121,6 +117,15 @@ def generate(
     g.settle_steps()
     g.line(f"return [{', '.join([f'run.exported({values})' for values in lists])}]")
     return Program(g.function(), g.text, g.may_wait)
+
+
+def new_generator(plan: p.Plan, procedures: Procedures, functions: Functions) -> Generator:
+    """A generator for a plan. Raises ``NotGeneratedError`` if the plan must not run twice."""
+    for name in _called(plan):
+        # A run that falls back would call these twice, and they may do anything.
+        if name in functions or name.startswith("apoc.cypher."):
+            raise NotGeneratedError(f"the statement calls {name}()")
+    return Generator(_producer_of, procedures, functions)
 
 
 def _called(plan: p.Plan) -> Iterator[str]:

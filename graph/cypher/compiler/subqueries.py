@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
-from rayft.graph.cypher.effects import (
-    is_random,
-)
+from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.operators import apply, subquery
 from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
@@ -37,7 +36,8 @@ def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator,
         ),
     )
     kinds: Columns = {name: None if plan.optional else given.get(name) for name, _ in plan.names}
-    return subquery.ApplyOperator(source, inner, shape), {**columns, **kinds}
+    each = RowByRow(plan, compiler.procedures, compiler.functions)
+    return subquery.ApplyOperator(source, inner, shape, each), {**columns, **kinds}
 
 
 def _row_order(compiler: Compiler, plan: p.RowOrder, outer: Columns) -> tuple[Operator, Columns]:

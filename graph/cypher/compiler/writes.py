@@ -15,6 +15,7 @@ from rayft.graph.cypher.operators import (
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.delete import DeleteOperator
 from rayft.graph.cypher.operators.merge_named import MergeNamedOperator
+from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.statement_writer import PropertySource
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import (
@@ -133,8 +134,9 @@ def _merge(compiler: Compiler, plan: p.Merge, outer: Columns) -> tuple[Operator,
         _update_items(compiler, plan.on_match, given),
     )
     match, _ = compiler.inner(plan.match, columns, plan.row)
+    each = RowByRow(plan, compiler.procedures, compiler.functions)
     general = merge.MergeOperator(
-        source, match, blueprint, plan.path, actions, plan.bound, plan.row
+        source, match, blueprint, plan.path, actions, plan.bound, plan.row, each
     )
     return _merge_operator(plan, general), given
 

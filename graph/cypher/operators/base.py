@@ -79,6 +79,9 @@ class Execution:
     part: tuple[Operator, int, int] | None = None
     # In a plan that runs in stages: the rows of the stage before the one at work.
     previous: Sequence[Chunk] = ()
+    # While one walk is tried for each row of the argument: the relationships that its trails may
+    # use, as ascending ``relationship * argument.length + row``.
+    within: IntArray | None = None
 
     def ids_of(self, scan: Operator, end: int) -> tuple[int, int | None]:
         """Where a scan begins, and the id before which it ends: all of ``end`` ids, or a part."""
@@ -103,7 +106,12 @@ class Execution:
     def inner(self, argument: Chunk, row: str) -> Execution:
         """The same run, as an inner plan sees it whose argument's rows are numbered in ``row``."""
         return replace(
-            self, argument=argument, partition=row, carried=(row, *self.carried), hops_max=None
+            self,
+            argument=argument,
+            partition=row,
+            carried=(row, *self.carried),
+            hops_max=None,
+            within=None,
         )
 
     def limited(self, rows: int) -> Execution:
@@ -125,11 +133,12 @@ class Execution:
             self.cut,
             self.part,
             self.previous,
+            self.within,
         )
 
     def alone(self) -> Execution:
         """The same run for a plan that depends on no row."""
-        return replace(self, argument=ONE_ROW, partition=None, carried=())
+        return replace(self, argument=ONE_ROW, partition=None, carried=(), within=None)
 
 
 class Operator:

@@ -294,6 +294,10 @@ def relationships_between(
     """Find the relationships from each source to its target, as (positions, ids)."""
     if not len(sources):
         return
+    if len(sources) == 1:  # without the exact degrees, for which a hub may have to be walked
+        between, _ = root.connector(direction, types)(sources.item(), targets.item())
+        yield np.zeros(len(between), dtype=np.int64), np.array(between, dtype=np.int64)
+        return
     opposite = _OPPOSITE[direction]
     degrees = root.degree(sources, direction, types)
     if int(degrees.sum()) <= _FEW_ROWS:

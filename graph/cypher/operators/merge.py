@@ -27,6 +27,7 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.create import Blueprint
 from rayft.graph.cypher.operators.expand import relationships_between
+from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.statement_writer import PropertySource, consume, writer_of
 from rayft.graph.cypher.operators.update import UpdateItems
 from rayft.graph.cypher.runtime.references import PathRef, boxed
@@ -382,7 +383,7 @@ def _bound_end(chunk: Chunk, name: str) -> IntArray:
 class MergeOperator(Operator):
     """MERGE of any pattern, which runs row by row."""
 
-    __slots__ = ("actions", "blueprint", "bound", "input", "match", "names", "path", "row")
+    __slots__ = ("actions", "blueprint", "bound", "each", "input", "match", "names", "path", "row")
 
     def __init__(
         self,
@@ -393,7 +394,9 @@ class MergeOperator(Operator):
         actions: MergeActions,
         bound: tuple[str, ...],
         row: str,
+        each: RowByRow | None = None,
     ) -> None:
+        self.each = each
         self.input = input
         self.match = match
         self.row = row
@@ -419,6 +422,9 @@ class MergeOperator(Operator):
     def rows(self, execution: Execution, chunks: list[Chunk]) -> Iterator[Chunk]:
         results: list[Chunk] = []
         for chunk in chunks:
+            if self.each is not None:
+                results.extend(self.each.run(execution, chunk, self._row))
+                continue
             for row in range(chunk.length):
                 execution.budget.check()
                 results.extend(self._row(execution, chunk.slice(row, row + 1)))

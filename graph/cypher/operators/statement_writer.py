@@ -7,7 +7,7 @@ statement's own, which is what gets replicated.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from operator import itemgetter
@@ -82,6 +82,7 @@ class StatementWriter:
         "applied",
         "counters",
         "root",
+        "run_piece",
         "shared",
         "write_set",
     )
@@ -109,14 +110,19 @@ class StatementWriter:
         self.counters = Counters()
         self.applied = 0  # steps so far
         self.shared: SharedWrites | None = None
+        # Where generated code may run: ``run_piece`` of ``codegen/pieces.py``.
+        self.run_piece: Callable[..., Chunk | None] | None = None
 
     @property
     def may_write_in_parts(self) -> bool:
         """Whether an operator may divide its write set into several steps."""
         return self._last is None and self.shared is None
 
-    def apply(self, step: WriteSet) -> None:
-        """Apply one step to the root. Raises what ``Root.apply`` raises, with nothing changed."""
+    def apply(self, step: WriteSet, counters: Counters | None = None) -> None:
+        """Apply one step to the root. Raises what ``Root.apply`` raises, with nothing changed.
+
+        ``counters`` are those of an overlay, which may have joined several changes into one.
+        """
         if step.empty:
             return
         assert self._last is None or self.write_set.empty, "the plan was to write in one step"
@@ -125,13 +131,14 @@ class StatementWriter:
         self._budget.admit(growth_bytes(stored_root(self.root), step))
         partial = self._open or self._last is None
         try:
-            self.counters.add(self.root.apply(step, partial=partial))
+            counted = self.root.apply(step, partial=partial)
         except ConflictError as error:
             # Nobody else changes this root, so the transaction has deleted it itself.
             raise CypherArgumentError(
                 f"{str(error.message).split(';')[0]}: this transaction has deleted it.",
                 code=ENTITY_NOT_FOUND,
             ) from error
+        self.counters.add(counted if counters is None else counters)
         self.write_set.extend(step)
         self.applied += 1
         if self._last is not None:

@@ -22,6 +22,7 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
+from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.statement_writer import consume
 from rayft.graph.cypher.runtime.budget import chunk_bytes
@@ -84,9 +85,10 @@ class ApplyShape:
 class ApplyOperator(Operator):
     """Input rows with the rows of an inner plan."""
 
-    __slots__ = ("inner", "input", "shape")
+    __slots__ = ("each", "inner", "input", "shape")
 
-    def __init__(self, input: Operator, inner: Operator, shape: ApplyShape) -> None:
+    def __init__(self, input: Operator, inner: Operator, shape: ApplyShape, each: RowByRow) -> None:
+        self.each = each
         self.input = input
         self.inner = inner
         self.shape = shape
@@ -107,11 +109,10 @@ class ApplyOperator(Operator):
         if not chunks:
             return
         results: list[Chunk] = []
-        for chunk in self._pieces(chunks, execution):
-            for found in self._rows(execution, chunk):
-                if not self.shape.unit:
-                    execution.budget.charge(chunk_bytes(found))
-                    results.append(found)
+        for found in self._written(chunks, execution):
+            if not self.shape.unit:
+                execution.budget.charge(chunk_bytes(found))
+                results.append(found)
         if self.shape.unit:
             yield from chunks
             return
@@ -119,16 +120,15 @@ class ApplyOperator(Operator):
         for group in _groups(results, execution.chunk_rows):
             yield from slices(concat_chunks(group), execution.chunk_rows)
 
-    def _pieces(self, chunks: Sequence[Chunk], execution: Execution) -> Iterator[Chunk]:
-        """The rows to run together, in their order."""
+    def _written(self, chunks: Sequence[Chunk], execution: Execution) -> Iterator[Chunk]:
+        """Run the rows in their order, together where they may, and give their output."""
         shape, size = self.shape, execution.chunk_rows
         for group in _groups(chunks, size):
             for chunk in slices(concat_chunks(group), size):
                 if not shape.each_row and all(g.holds(chunk, execution) for g in shape.guards):
-                    yield chunk
-                    continue
-                for row in range(chunk.length):
-                    yield chunk.slice(row, row + 1)
+                    yield from self._rows(execution, chunk)
+                else:
+                    yield from self.each.run(execution, chunk, self._rows)
 
     def _crossing(self, execution: Execution) -> Iterator[Chunk]:
         held: list[Chunk] | None = None
@@ -153,7 +153,7 @@ class ApplyOperator(Operator):
         """The rows that every outer row gets; ``None`` if there are too many to be held."""
         row = self.shape.row
         argument = Chunk({row: Vector.of(Kind.INT, [0])}, 1)
-        alone = replace(execution, argument=argument, partition=row, carried=(row,))
+        alone = replace(execution, argument=argument, partition=row, carried=(row,), within=None)
         held: list[Chunk] = []
         count = charged = 0
         for found in self.inner.stream(alone):

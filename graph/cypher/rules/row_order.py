@@ -7,6 +7,9 @@ finds what earlier rows created. So the rows may run together if
 * what one write does is neither read nor overwritten by anything else in the inner plan, and
 * each write gets its rows in the order of the outer rows.
 
+What a row has just created is its own until another row finds it. So its properties count as a part
+of its creation, and a MERGE of a relationship to it reads nothing of other rows.
+
 What a node reads and what a write does is defined in ``../effects.py``. ``SET n += row`` is the
 exception: its keys are in the data. So it gets a *guard*, which looks at the maps of a chunk before
 it runs: none may have a key that anybody else looks at, unless ``n`` was found by it with the same
@@ -136,6 +139,40 @@ def _bound(inner: p.Plan) -> frozenset[str]:
     return frozenset(found)
 
 
+def _created(plan: p.Plan) -> set[str]:
+    """The variables that certainly hold what CREATE has made for the row."""
+    if isinstance(plan, p.Project):
+        return {name for name in _created(plan.input) if (name, s.Variable(name)) in plan.items}
+    if not isinstance(plan, (*WRITES, p.BuildPath, p.Filter, p.RowOrder, *_FINDERS)):
+        return set()
+    return _created(plan.input) | (_made_by(plan) if isinstance(plan, p.Create) else set())
+
+
+def _made_by(write: p.Create | p.Merge) -> set[str]:
+    return {new.variable for new in write.nodes} | {new.variable for new in write.relationships}
+
+
+def _without_own_items(write: p.Plan) -> p.Plan:
+    """A write without the items that set properties of what the row has created."""
+
+    def others(items: tuple[p.UpdateItem, ...], own: set[str]) -> tuple[p.UpdateItem, ...]:
+        subjects = [s.Variable(name) for name in own]
+        return tuple(i for i in items if i.subject not in subjects or i.action.endswith("labels"))
+
+    if isinstance(write, p.Update):
+        return replace(write, items=others(write.items, _created(write)))
+    if isinstance(write, p.Merge):
+        return replace(write, on_create=others(write.on_create, _made_by(write)))
+    return write
+
+
+def _without_own_search(node: p.Plan) -> p.Plan:
+    """A MERGE without its search, if that is for a relationship of a node that the row created."""
+    if isinstance(node, p.Merge) and node.fast == "relationship" and _created(node) & {*node.bound}:
+        return replace(node, match=p.Argument())
+    return node
+
+
 class _Judge:
     """Decides whether a write in an inner plan is noticed, or undone, by another part of it."""
 
@@ -151,9 +188,10 @@ class _Judge:
         for write in self.nodes:
             if not is_write(write):
                 continue
-            done, maps = done_by(write), self._maps(write)
+            shared = _without_own_items(write)
+            done, maps = done_by(shared), self._maps(shared)
             if maps:
-                rest = replace(write, items=tuple(i for i in write.items if i not in maps))  # type: ignore[call-arg, attr-defined]
+                rest = replace(write, items=tuple(i for i in shared.items if i not in maps))  # type: ignore[call-arg, attr-defined]
                 done = done_by(rest)
             touched = self._touched_by_others(write)
             if meet(done, touched) or (maps and ANY_KEY in touched):
@@ -183,9 +221,9 @@ class _Judge:
         marks: Marks = frozenset()
         for other in self.nodes:
             if other is not write:
-                marks |= read_by(other, self.plain)
+                marks |= read_by(_without_own_search(other), self.plain)
                 if is_write(other):
-                    marks |= changed_by(other)
+                    marks |= changed_by(_without_own_items(other))
         return marks
 
     def _maps(self, write: p.Plan) -> list[p.UpdateItem]:

@@ -1,0 +1,62 @@
+"""Runs a write for one row after another, where each row must see what those before it wrote.
+
+Operators take hundreds of microseconds for a single row. So a generated function runs the rows, a
+piece at a time (``codegen/pieces.py``). The operators run the pieces that it gives up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.statement_writer import writer_of
+from rayft.graph.cypher.procedures.procedures import Procedures
+from rayft.graph.values.vector import Chunk
+
+__all__ = ["RowByRow"]
+
+# Fewer rows do not pay for generating a function. The first piece has so many, and the next ones
+# double, so that little is lost with a piece that is given up.
+_ROWS_MIN = 8
+# Some reads of an overlay look at all of its changes.
+_ROWS_MAX = 128
+# After so many pieces in a row were given up, the operators run the rest of the chunk.
+_FAILURES_MAX = 2
+
+
+@dataclass(frozen=True, slots=True)
+class RowByRow:
+    """A MERGE, or a subquery that writes, with the functions that were generated for it."""
+
+    plan: p.Merge | p.Apply
+    procedures: Procedures
+    functions: Functions
+    programs: dict[Any, Any] = field(default_factory=dict)
+
+    def run(
+        self,
+        execution: Execution,
+        chunk: Chunk,
+        one_row: Callable[[Execution, Chunk], Iterable[Chunk]],
+    ) -> Iterator[Chunk]:
+        """The output for the rows of a chunk. ``one_row`` gives it for one row, by operators."""
+        generated = writer_of(execution).run_piece if chunk.length >= _ROWS_MIN else None
+        start, size, failures = 0, _ROWS_MIN, 0
+        while start < chunk.length:
+            piece, found = chunk.slice(start, start + size), None
+            start += size
+            if generated is not None and failures < _FAILURES_MAX:
+                found = generated(self, execution, piece)
+            if found is not None:
+                size, failures = min(2 * size, _ROWS_MAX), 0
+                if found.length:
+                    yield found
+                continue
+            size, failures = _ROWS_MIN, failures + 1
+            for row in range(piece.length):
+                execution.budget.check()
+                yield from one_row(execution, piece.slice(row, row + 1))
