@@ -265,7 +265,7 @@ def _details(node: p.Plan) -> str:
         plans = value[:1] if isinstance(value, tuple) else (value,)
         if any(isinstance(plan, p.Plan) for plan in plans) or value in (None, (), False):
             continue
-        if item.name in ("rows", "needed", "nodes", "row"):
+        if item.name in ("rows", "needed", "nodes", "row", "automaton"):
             continue
         parts.append(f"{item.name}: {_value(value)}")
     return ", ".join(parts)

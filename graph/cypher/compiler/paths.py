@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
+from rayft.graph.cypher.compiler.patterns import step_value
 from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.paths.automaton import Automaton
 from rayft.graph.cypher.operators.paths.repeat import RepeatOperator, RepeatPlan, StepNodesOperator
 from rayft.graph.cypher.operators.paths.select import SelectPathsOperator
+from rayft.graph.cypher.operators.paths.steps import Steps
+from rayft.graph.cypher.syntax import Direction
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
@@ -67,10 +71,16 @@ def _select_paths(
         compiler.expression(plan.count, columns),
         plan.names,
         plan.parts,
+        Automaton(tuple((t, _steps(compiler, t, columns)) for t in plan.automaton), plan.ends),
         groups=plan.groups,
         quick=quick,
     )
     return operator, {**columns, **{name: found[name] for name in plan.names}}
+
+
+def _steps(compiler: Compiler, transition: p.Transition, columns: Columns) -> Steps:
+    test = step_value(compiler, transition.test, columns)
+    return Steps(transition.types or None, transition.direction or Direction.BOTH, 1, 1, test)
 
 
 METHODS: Methods = {

@@ -18,7 +18,7 @@ from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import Expression
 from rayft.graph.values.vector import Kind
 
-__all__ = ["METHODS"]
+__all__ = ["METHODS", "step_value"]
 
 _STEP_KINDS: Columns = {
     p.EDGE: Kind.RELATIONSHIP,
@@ -85,15 +85,16 @@ def _steps(compiler: Compiler, plan: Any, columns: Columns) -> Steps:
         plan.direction,
         plan.minimum,
         plan.maximum,
-        _step_value(compiler, plan.test, columns),
+        step_value(compiler, plan.test, columns),
         plan.distinct_from,
-        _step_value(compiler, getattr(plan, "weight", None), columns),
+        step_value(compiler, getattr(plan, "weight", None), columns),
     )
 
 
-def _step_value(
+def step_value(
     compiler: Compiler, expression: Expression | None, columns: Columns
 ) -> StepValue | None:
+    """Compile the test or the weight of a step."""
     if expression is None:
         return None
     free = free_variables(expression)

@@ -29,7 +29,7 @@ from rayft.graph.cypher.plan.joins import (
     SemiApply,
     Union,
 )
-from rayft.graph.cypher.plan.paths import Repeat, SelectPaths, StepNodes
+from rayft.graph.cypher.plan.paths import Repeat, SelectPaths, StepNodes, Transition
 from rayft.graph.cypher.plan.patterns import (
     AsEntity,
     BoundRelationship,
@@ -155,6 +155,7 @@ __all__ = [
     "Stages",
     "StepNodes",
     "Top",
+    "Transition",
     "Union",
     "Unwind",
     "Update",

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from rayft.graph.cypher.plan.base import Plan
-from rayft.graph.cypher.syntax import Expression, PathMode
+from rayft.graph.cypher.syntax import Direction, Expression, PathMode
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,6 +47,20 @@ class StepNodes(Plan):
 
 
 @dataclass(frozen=True, slots=True)
+class Transition:
+    """A move between two states of an automaton over a relationship, which passes ``test``.
+
+    Without a ``direction`` it stays at its node, which ``test`` knows as the end of the step.
+    """
+
+    source: int
+    target: int
+    direction: Direction | None = None
+    types: tuple[str, ...] = ()
+    test: Expression | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class SelectPaths(Plan):
     """For each row the ``count`` shortest paths that ``inner`` finds between its two nodes.
 
@@ -54,7 +68,7 @@ class SelectPaths(Plan):
     the inner plan that holds them; ``names``: the columns that it adds. ``parts``: for each part of
     the path that is repeated, the relationships of a repetition, and the least of all the others.
     ``quick``: a plan that may find what is wanted at once, with the same columns; ``inner`` runs
-    for the other rows.
+    for the other rows. ``automaton`` accepts at least the paths between the columns ``ends``.
     """
 
     input: Plan
@@ -66,3 +80,5 @@ class SelectPaths(Plan):
     names: tuple[str, ...]
     parts: tuple[tuple[int, int], ...] = ()
     quick: Plan | None = None
+    ends: tuple[str, ...] = ()
+    automaton: tuple[Transition, ...] = ()

@@ -120,7 +120,7 @@ class Statistics:
     # (``node`` or ``relationship``, label or type) -> indexes.
     indexes: Callable[[str, str], tuple[IndexUse, ...]]
     # (entity, label or type, key) -> whether each value of the property is likely to be common.
-    few_values: Callable[[str, str, str], bool]
+    few_values: Callable[[str, str | None, str], bool]
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.
     dangling: bool = False
 

@@ -10,9 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from rayft.graph.cypher.effects import (
-    is_random,
-)
+from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter, Plan
 from rayft.graph.cypher.planner.context import conjuncts, free_variables, has_pattern
 from rayft.graph.cypher.planner.indexes import AccessPath, property_of

@@ -17,6 +17,7 @@ SIDES = {Direction.OUT: "out", Direction.IN: "in", Direction.BOTH: "both"}
 Reached = Mapping[str, tuple[str | None, tuple[str, ...], str]]
 
 _HOPS_MAX = 8
+_SEARCH_HOPS_MAX = 16
 _ROWS_MAX = 1e12
 # Fewer relationships than this say nothing about those that a statement may add.
 _SAMPLED_MIN = 100
@@ -57,6 +58,14 @@ class Estimates:
         later = max(self.statistics.degree(None, *self.way(edge, source)[1:]), 1.1)
         first = max(degree, 1.1) if hops else 1.0
         return float(min(first * later ** max(min(hops, _HOPS_MAX) - 1, 0), _ROWS_MAX))
+
+    def reach(self, edge: Edge, source: str) -> float:
+        """The nodes that a search along the edge is expected to reach from ``source``."""
+        later = self.statistics.degree(None, *self.way(edge, source)[1:])
+        hops = _SEARCH_HOPS_MAX if edge.maximum is None else min(edge.maximum, _SEARCH_HOPS_MAX)
+        first = max(self.statistics.degree(*self.way(edge, source)), 1.0)
+        most = min(self.statistics.nodes, self.statistics.relationships_of(edge.types))
+        return min(first * sum(later**hop for hop in range(hops)), most)
 
     def leads_to_one(self, edge: Edge, source: str) -> bool:
         """Whether the sample shows that nodes like ``source`` have at most one such edge."""

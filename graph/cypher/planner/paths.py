@@ -11,6 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher.plan import Argument, Plan, Repeat, SelectPaths, ShortestPath
+from rayft.graph.cypher.planner.automaton import automaton_of
 from rayft.graph.cypher.planner.context import (
     PlannerContext,
     Scope,
@@ -190,6 +191,8 @@ def plan_selected(
         names,
         _repeated_parts(pattern),
         quick,
+        (str(first.variable), str(last.variable)),
+        automaton_of(pattern, scope),
         rows=plan.rows,
     )
     scope = {**scope, **{name: found[name] for name in names}}

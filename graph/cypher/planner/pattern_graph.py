@@ -51,6 +51,7 @@ __all__ = [
     "judged_by_steps",
     "named_types",
     "narrows",
+    "node_tests",
     "step_test",
 ]
 
@@ -186,7 +187,7 @@ def step_test(
     names: dict[str, str] = {}
     if around is not None:
         for node, column in zip(around.nodes, (FROM, STEP), strict=True):
-            tests += _node_tests(node, column)
+            tests += node_tests(node, column)
             if node.variable is not None:
                 names[node.variable] = column
         tests += [] if around.where is None else [around.where]
@@ -207,7 +208,7 @@ def step_test(
     return rename_variables(test, names) if names else test
 
 
-def _node_tests(node: NodePattern, column: str) -> Iterator[Expression]:
+def node_tests(node: NodePattern, column: str) -> Iterator[Expression]:
     """What a node pattern asks of the node in a column."""
     if node.labels:
         yield HasLabels(Variable(column), node.labels)

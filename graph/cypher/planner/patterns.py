@@ -17,9 +17,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from rayft.graph.cypher.effects import (
-    is_random,
-)
+from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.plan import (
     EDGE,
     AccessUnion,
@@ -53,7 +51,7 @@ from rayft.graph.cypher.planner.context import (
     has_pattern,
 )
 from rayft.graph.cypher.planner.estimates import SIDES, Estimates
-from rayft.graph.cypher.planner.indexes import IN_ROWS
+from rayft.graph.cypher.planner.indexes import IN_ROWS, equalities
 from rayft.graph.cypher.planner.labels import label_conjuncts
 from rayft.graph.cypher.planner.order import best_order
 from rayft.graph.cypher.planner.paths import (
@@ -109,6 +107,10 @@ __all__ = ["PatternSolver", "plan_matches", "plan_pattern"]
 
 # Nodes and relationships seen from one end in the time that a search between two nodes takes.
 _SEARCH_ENTRIES = 10_000
+# If many rows search together: nodes reached from one end in the time that a pair of ends takes,
+# and nodes scanned in the time that one is reached.
+_PAIR_NODES = 4
+_SCANNED_NODES = 50
 
 
 # Starts whose whole cost is compared: the best few, if they give rows of like numbers.
@@ -446,7 +448,18 @@ class PatternSolver:
         statistics = self.context.statistics
         free = edge.right if edge.left in self.bound else edge.left
         size = statistics.nodes + statistics.relationships
-        return self._access(free).rows <= 1 + size / _SEARCH_ENTRIES
+        access = self._access(free)
+        if access.rows <= 1 + size / _SEARCH_ENTRIES:
+            return True
+        tests = equalities(free, self.graph.about(free), self.bound)
+        label = self.estimates.label(free)
+        named = any(not statistics.few_values("node", label, key) for key, _ in tests)
+        if not named and (edge.weight is not None or edge.forwards):
+            return False  # such rows do not search together
+        reached = self.estimates.reach(edge, edge.left if free == edge.right else edge.right)
+        rows = 1.0 if self._is_one_row() else max(self.plan.rows, _OUTER_ROWS)
+        ends = 1.0 if named else self._kept(access)
+        return ends * _PAIR_NODES + access.rows / _SCANNED_NODES / rows <= reached
 
     def _follow(self, edge: Edge) -> None:
         distinct = tuple(e.variable for e in self.solved if e.overlaps(edge))
@@ -803,11 +816,11 @@ class PatternSolver:
         right, found = part.solve()
         if self._outer_rows() > 1 and not self.graph.join_keys(self.bound, names):
             self._unwind_membership(names)
-        equalities = [key.expression for key in self.graph.join_keys(self.bound, names)]
-        self.graph.discard(equalities)
-        if equalities:
-            keys = [key for test in equalities if (key := join_key(test, self.bound, names))]
-            share = self.estimates.join_share(equalities, right.rows)
+        links = [key.expression for key in self.graph.join_keys(self.bound, names)]
+        self.graph.discard(links)
+        if links:
+            keys = [key for test in links if (key := join_key(test, self.bound, names))]
+            share = self.estimates.join_share(links, right.rows)
             rows = self.plan.rows * max(right.rows * share, 1.0)
             left_keys, right_keys = zip(*keys, strict=True)
             self.plan = HashJoin(self.plan, right, left_keys, right_keys, rows=rows)

@@ -87,7 +87,7 @@ class Sample:
         few = nodes[: int(np.searchsorted(totals, _RELATIONSHIPS_MAX)) + 1]
         return self._root.expand(few, direction, types or None)[2][:_RELATIONSHIPS_MAX]
 
-    def few_values(self, entity: str, label: str, key: str) -> bool:
+    def few_values(self, entity: str, label: str | None, key: str) -> bool:
         """Whether the nodes of a label, or relationships of a type, share few values of a key."""
         root = self._root
         if entity == "node":

@@ -13,9 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 from operator import itemgetter
 
-from rayft.graph.cypher.effects import (
-    is_random,
-)
+from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan, children
 from rayft.graph.cypher.planner.access import best_access
 from rayft.graph.cypher.planner.context import (

@@ -9,9 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from rayft.graph.cypher.effects import (
-    is_random,
-)
+from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.plan import EDGE, FROM, STEP
 from rayft.graph.cypher.planner.context import (
     all_of,

@@ -137,6 +137,7 @@ class _Pruner:
             quick, more = self.inner(quick, frozenset((plan.path, *names)))
             asked |= more
         below = (needed - set(plan.names)) | (asked - {plan.row}) | _free(plan.count)
+        below |= set(plan.ends) | _row(plan.automaton)
         return self.below(replace(plan, inner=inner, quick=quick, names=names), below)
 
     def bound_relationship(self, plan: p.BoundRelationship, needed: Names) -> p.Plan:

@@ -6,10 +6,7 @@ made. Scripts that build a graph in one statement have hundreds of such clauses 
 
 from __future__ import annotations
 
-from rayft.graph.cypher.effects import (
-    has_state,
-    reads_structure,
-)
+from rayft.graph.cypher.effects import has_state, reads_structure
 from rayft.graph.cypher.plan import Create, Plan
 from rayft.graph.cypher.planner.context import free_variables
 

@@ -5,9 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from rayft.graph.cypher.effects import (
-    is_random,
-)
+from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.plan import (
     AggregateItem,
     Aggregation,

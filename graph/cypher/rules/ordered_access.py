@@ -17,9 +17,7 @@ from itertools import takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import (
-    is_random,
-)
+from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.planner.context import (
     IndexUse,
     Statistics,

@@ -14,10 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import (
-    is_random_step,
-    is_row_wise,
-)
+from rayft.graph.cypher.effects import is_random_step, is_row_wise
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import PathMode
 

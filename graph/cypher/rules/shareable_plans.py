@@ -18,12 +18,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.dataclass_fields import field_names
-from rayft.graph.cypher.effects import (
-    ANY_KEY,
-    has_state,
-    read_by_function,
-    reads_structure,
-)
+from rayft.graph.cypher.effects import ANY_KEY, has_state, read_by_function, reads_structure
 from rayft.graph.cypher.syntax import (
     Expression,
     FunctionCall,

@@ -20,6 +20,7 @@ from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, p
 from rayft.graph.cypher.operators.paths.walks import Matrix, relationship_lists
 from rayft.graph.cypher.runtime.references import NodeRef
 from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.storage.distinct import among
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["Block", "TrailsOperator"]
@@ -142,8 +143,20 @@ class TrailsOperator(Operator):
                 execution.cut_off(allowed, depth, chunk, block.rows)
                 continue
             for longer in self.following(execution, chunk, block):
+                longer = self._within(execution, chunk, longer)
                 budget.charge(longer.nbytes)
                 stack.append(longer)
+
+    def _within(self, execution: Execution, chunk: Chunk, block: Block) -> Block:
+        """The trails whose newest relationships ``Execution.within`` allows."""
+        if execution.within is None or execution.partition is None:
+            return block
+        rows = chunk.columns[execution.partition].data[block.rows]
+        before, newest = block.trail[:, : -self.width], block.trail[:, -self.width :]
+        steps = newest * execution.argument.length + rows[:, None]
+        allowed = among(steps.ravel(), execution.within).reshape(steps.shape)
+        allowed &= (before[:, :, None] != newest[:, None, :]).all(axis=1)  # also in a WALK
+        return block.take(allowed.all(axis=1))
 
     def _output(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Chunk]:
         if self.into:

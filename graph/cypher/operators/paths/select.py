@@ -4,16 +4,20 @@ The plan is asked for short paths first: it runs with a limit on the length of e
 is repeated, which grows until each row has the paths that it wants, or the limit has cut nothing
 off. A path that was not found has a part that is repeated more often than that, so it cannot be
 short: what is found is the same as if all paths had been tried, at the price of the short ones.
+
+Trails multiply with their length. So once a row has many, an automaton looks for its shortest walk.
+If there is none, there is no path. If the plan accepts that walk, it is a shortest path.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from dataclasses import replace
 
 import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, concat_chunks, pick
+from rayft.graph.cypher.operators.paths.automaton import Automaton
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import PathRef
 from rayft.graph.errors import CypherArgumentError
@@ -21,6 +25,10 @@ from rayft.graph.storage.distinct import without
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["SelectPathsOperator", "path_count"]
+
+# The automaton is asked when the limit has cut off so many trails of a row, or of all rows.
+_ROW_TRAILS_MAX = 512
+_TRAILS_MAX = 1 << 18
 
 
 def path_count(count: Compiled, chunk: Chunk, row: int, execution: Execution) -> int:
@@ -39,7 +47,18 @@ def path_count(count: Compiled, chunk: Chunk, row: int, execution: Execution) ->
 class SelectPathsOperator(Operator):
     """For each row the shortest paths of its inner plan, or the shortest groups of them."""
 
-    __slots__ = ("count", "groups", "inner", "input", "names", "parts", "path", "quick", "row")
+    __slots__ = (
+        "automaton",
+        "count",
+        "groups",
+        "inner",
+        "input",
+        "names",
+        "parts",
+        "path",
+        "quick",
+        "row",
+    )
 
     def __init__(
         self,
@@ -50,6 +69,7 @@ class SelectPathsOperator(Operator):
         count: Compiled,
         names: tuple[str, ...],
         parts: tuple[tuple[int, int], ...],
+        automaton: Automaton,
         *,
         groups: bool,
         quick: Operator | None = None,
@@ -61,6 +81,7 @@ class SelectPathsOperator(Operator):
         self.count = count
         self.names = names
         self.parts = parts
+        self.automaton = automaton
         self.groups = groups
         self.quick = quick
 
@@ -76,22 +97,50 @@ class SelectPathsOperator(Operator):
                     done = found.columns[self.row].data
                     yield from self._joined(execution, chunk, done, found, arange(found.length))
                     waiting = without(waiting, done)
+            asked = np.zeros(chunk.length, dtype=np.bool_)
             while len(waiting):
                 cut: list[IntArray | None] = []
                 some = chunk.take(waiting, len(waiting))
                 found = self._found(execution, self.inner, some, limit, cut)
                 # Of these rows there may be more paths, beyond the limit.
-                over = np.zeros(len(waiting), dtype=np.bool_)
+                trails = np.zeros(len(waiting), dtype=np.int64)
                 for rows in cut:
-                    over[slice(None) if rows is None else rows] = True
+                    trails += 1 if rows is None else np.bincount(rows, minlength=len(waiting))
+                over = trails > 0
                 if found is not None:
                     least = min(((limit + 1) * part + rest for part, rest in self.parts), default=0)
                     rows, chosen, enough = self._chosen(found, counts[waiting], least)
                     over &= ~enough
                     chosen = chosen[~over[rows[chosen]]]
                     yield from self._joined(execution, chunk, waiting[rows[chosen]], found, chosen)
-                waiting = waiting[over]
+                many = trails > min(_ROW_TRAILS_MAX, _TRAILS_MAX // len(waiting))
+                rows, waiting = waiting[over & many & ~asked[waiting]], waiting[over]
+                if len(rows):
+                    asked[rows] = True
+                    settled = yield from self._by_walks(execution, chunk, rows, counts)
+                    waiting = waiting[~np.isin(waiting, settled)]
                 limit += max(1, limit // 4)
+
+    def _by_walks(
+        self, execution: Execution, chunk: Chunk, rows: IntArray, counts: IntArray
+    ) -> Generator[Chunk, None, list[int]]:
+        """Give the paths that the automaton leads to, and return the rows that need no others."""
+        walks = self.automaton.shortest(execution, chunk, rows)
+        settled = [row for row in rows.tolist() if row not in walks]
+        walks = {r: w for r, w in walks.items() if counts[r] == 1 and len(set(w)) == len(w)}
+        if self.groups or not walks:
+            return settled
+        tried, lengths = np.array(list(walks)), np.array(list(map(len, walks.values())))
+        steps = [id * len(tried) + at for at, walk in enumerate(walks.values()) for id in walk]
+        within = np.sort(np.array(steps, dtype=np.int64))
+        some = chunk.take(tried, len(tried))
+        found = self._found(execution, self.inner, some, int(lengths.max()), [], within)
+        if found is None:
+            return settled
+        places, chosen, _ = self._chosen(found, counts[tried], 0)
+        chosen = chosen[self._lengths(found)[chosen] == lengths[places[chosen]]]
+        yield from self._joined(execution, chunk, tried[places[chosen]], found, chosen)
+        return [*settled, *tried[places[chosen]].tolist()]
 
     def _joined(
         self, execution: Execution, chunk: Chunk, rows: IntArray, found: Chunk, chosen: IntArray
@@ -109,12 +158,13 @@ class SelectPathsOperator(Operator):
         rows: Chunk,
         limit: int | None = None,
         cut: list[IntArray | None] | None = None,
+        within: IntArray | None = None,
     ) -> Chunk | None:
         """What a plan finds for some rows, under a limit if one is given."""
         numbered = rows.with_columns({self.row: Vector(Kind.INT, arange(rows.length))})
         inner = execution.inner(numbered, self.row)
         if cut is not None:
-            inner = replace(inner, hops_max=limit, cut=cut)
+            inner = replace(inner, hops_max=limit, cut=cut, within=within)
         parts: list[Chunk] = []
         charged = 0
         for part in plan.stream(inner):

@@ -3,25 +3,28 @@
 For each row one or both ends are bound. With both, the search goes from one to the other; with one,
 it goes to every node that can be reached, and gives rows for each. ``breadth`` looks for the fewest
 relationships and ``lightest`` for the smallest sum of weights; this module chooses between them and
-makes columns of what they find.
+makes columns of what they find. ``many`` searches for all rows of a chunk at once, where it can.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import compress
 from operator import ne
 from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, growing, pick, slices
 from rayft.graph.cypher.operators.paths.between import one_between
 from rayft.graph.cypher.operators.paths.breadth import Levels, Tree, all_between
+from rayft.graph.cypher.operators.paths.frontiers import Stepper
 from rayft.graph.cypher.operators.paths.lightest import lightest
+from rayft.graph.cypher.operators.paths.many import ManySearches
 from rayft.graph.cypher.operators.paths.select import path_count
 from rayft.graph.cypher.operators.paths.steps import FloatArray, Steps, Walker
 from rayft.graph.cypher.operators.paths.trails import Distances, shortest_trails
-from rayft.graph.cypher.operators.paths.walks import Walks
+from rayft.graph.cypher.operators.paths.walks import Walks, path_references
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
@@ -30,6 +33,10 @@ __all__ = ["Columns", "ShortestPathOperator"]
 
 Columns = tuple[str | None, str | None, str | None]  # relationships, path, total weight
 Found = tuple[Walks, FloatArray | None]
+
+# So many rows search together. Those that are given up try again in smaller groups, and then alone.
+_TOGETHER = (1 << 16, 256)
+_TOGETHER_MIN = 8
 
 
 class _Rows:
@@ -42,30 +49,33 @@ class _Rows:
         self._names = names
         self._new_ends = new_ends
         self.rows: list[int] = []
-        self.paths: list[tuple[list[int], list[int]]] = []
+        self.paths: list[PathRef] = []
         self.totals: list[float | int] = []
 
-    def add(self, row: int, walks: Walks, totals: list[Any]) -> None:
-        self.rows.extend([row] * len(walks))
-        self.paths.extend(zip(walks.nodes.tolist(), walks.relationships.tolist(), strict=True))
+    def add(self, rows: IntArray, walks: Walks, totals: list[Any]) -> None:
+        self.rows.extend(rows.tolist())
+        self.paths.extend(path_references(walks.nodes, walks.relationships))
         self.totals.extend(totals)
 
     def take(self) -> Chunk:
-        """What has been gathered, as a chunk."""
+        """What has been gathered, as a chunk in the order of the input."""
         added: dict[str, Vector] = {}
         relationship, path, total = self._names
         for name, place in self._new_ends:
-            added[name] = Vector.of(Kind.NODE, [nodes[place] for nodes, _ in self.paths])
+            added[name] = Vector.of(Kind.NODE, [each.nodes[place] for each in self.paths])
         if relationship is not None:
-            lists = [[RelationshipRef(id) for id in found] for _, found in self.paths]
+            lists = [list(map(RelationshipRef, each.relationships)) for each in self.paths]
             added[relationship] = Vector.objects(lists)
         if path is not None:
-            added[path] = Vector.objects([PathRef(tuple(n), tuple(r)) for n, r in self.paths])
+            added[path] = Vector(Kind.OBJECT, np.fromiter(self.paths, object))
         if total is not None:
             added[total] = Vector.from_values(self.totals)
         rows = np.array(self.rows, dtype=np.int64)
         self.rows, self.paths, self.totals = [], [], []
-        return pick(self.chunk, rows, added)
+        found = pick(self.chunk, rows, added)
+        return (
+            found.take(rows.argsort(kind="stable"), len(rows)) if self.chunk.length > 1 else found
+        )
 
 
 class _Trails:
@@ -122,26 +132,68 @@ class ShortestPathOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         ends = zip((self.source, self.target), self.bound, (0, -1), strict=True)
         new = tuple((name, place) for name, bound, place in ends if not bound)
-        for chunk in self.input.stream(execution):
-            known: list[list[int | None]] = [
-                self._known(chunk, name) if bound else [None] * chunk.length
-                for name, bound in zip((self.source, self.target), self.bound, strict=True)
-            ]
+        size = execution.chunk_rows
+        for chunk in growing(self.input.stream(execution), execution):
             rows = _Rows(chunk, self.names, new)
-            trails = _Trails(*known)
-            for row, (source, target) in enumerate(zip(*known, strict=True)):
-                execution.budget.check()
-                if (source is None and self.bound[0]) or (target is None and self.bound[1]):
-                    continue
-                for walks, totals in self._search(execution, chunk, row, source, target, trails):
-                    for start in range(0, len(walks), execution.chunk_rows):
-                        stop = start + execution.chunk_rows
-                        part = [] if totals is None else totals[start:stop].tolist()
-                        rows.add(row, walks.slice(start, stop), part)
-                        if len(rows.rows) >= execution.chunk_rows:
-                            yield from _split(rows.take(), execution.chunk_rows)
+            for owners, (walks, totals) in self._found(execution, chunk):
+                for start in range(0, len(walks), size):
+                    stop = start + size
+                    part = [] if totals is None else totals[start:stop].tolist()
+                    rows.add(owners[start:stop], walks.slice(start, stop), part)
+                    if len(rows.rows) >= size:
+                        yield from slices(rows.take(), size)
             if rows.rows:
                 yield rows.take()
+
+    def _found(self, execution: Execution, chunk: Chunk) -> Iterator[tuple[IntArray, Found]]:
+        """The paths of a chunk, with the row that each belongs to."""
+        sources, targets = (
+            self._known(chunk, name) if bound else [None] * chunk.length
+            for name, bound in zip((self.source, self.target), self.bound, strict=True)
+        )
+        ends = enumerate(zip(sources, targets, strict=True))
+        alone = [row for row, (a, b) in ends if (a is not None, b is not None) == self.bound]
+        if len(alone) >= _TOGETHER_MIN and self._may_search_together(execution, chunk):
+            waiting = [row for row in alone if sources[row] != targets[row]]
+            alone = [row for row in alone if sources[row] == targets[row]]
+            for size in _TOGETHER:
+                rows, waiting = np.array(waiting, dtype=np.int64), []
+                for start in range(0, len(rows), size):
+                    yield from self._together(execution, chunk, rows[start : start + size], waiting)
+                if len(rows) <= _TOGETHER[-1]:
+                    break
+            alone += waiting
+        trails = _Trails(sources, targets)
+        for row in alone:
+            execution.budget.check()
+            for found in self._search(execution, chunk, row, sources[row], targets[row], trails):
+                yield np.full(len(found[0]), row), found
+
+    def _may_search_together(self, execution: Execution, chunk: Chunk) -> bool:
+        steps = self.steps
+        if steps.weight is not None or steps.greedy:
+            return False
+        if self.count is None:
+            return True
+        # With one end, a selector also asks for the way round.
+        plain = all(self.bound) and steps.minimum <= 1 and self.count.fixed(execution.context)
+        return plain and path_count(self.count, chunk, 0, execution) == 1
+
+    def _together(
+        self, execution: Execution, chunk: Chunk, rows: IntArray, waiting: list[int]
+    ) -> Iterator[tuple[IntArray, Found]]:
+        """Search for some rows at once, and add those that are given up to ``waiting``."""
+        stepper = Stepper(execution, self.steps, chunk, reverse=False)
+        searches = ManySearches(stepper, rows, every=self.every)
+        names = compress((self.source, self.target), self.bound)
+        ends = [entity_ids(chunk.columns[name], Kind.NODE)[0][rows] for name in names]
+        if all(self.bound):
+            found = searches.between(*ends)
+        else:
+            found = searches.everywhere(ends[0], backwards=self.bound[1])
+        for owners, walks in found:
+            yield owners, (walks, None)
+        waiting += searches.waiting.tolist()
 
     def _known(self, chunk: Chunk, name: str) -> list[int | None]:
         vector, valid = entity_ids(chunk.columns[name], Kind.NODE)
@@ -255,8 +307,3 @@ class ShortestPathOperator(Operator):
             origins = np.full(len(nodes), tree.origin, dtype=np.int64)
             return Walks(np.stack((origins, nodes), axis=1), np.zeros((len(nodes), 0), np.int64))
         return tree.back(nodes).turned()
-
-
-def _split(chunk: Chunk, size: int) -> Iterator[Chunk]:
-    for start in range(0, chunk.length, size):
-        yield chunk.slice(start, start + size)

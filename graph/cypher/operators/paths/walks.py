@@ -11,7 +11,7 @@ import numpy.typing as npt
 from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["Matrix", "Walks", "path_vector", "relationship_lists"]
+__all__ = ["Matrix", "Walks", "path_references", "path_vector", "relationship_lists"]
 
 Matrix = npt.NDArray[np.int64]
 
@@ -70,5 +70,11 @@ class _References(dict[int, RelationshipRef]):
 
 def path_vector(nodes: Matrix, relationships: Matrix) -> Vector:
     """A path for each row."""
-    pairs = zip(nodes.tolist(), relationships.tolist(), strict=True)
-    return Vector.objects([PathRef(tuple(n), tuple(r)) for n, r in pairs])
+    return Vector.objects(path_references(nodes, relationships))
+
+
+def path_references(nodes: Matrix, relationships: Matrix) -> list[PathRef]:
+    """A path for each row, as a list."""
+    columns = relationships.T.tolist()
+    steps = zip(*columns, strict=True) if columns else [()] * len(nodes)
+    return list(map(PathRef, zip(*nodes.T.tolist(), strict=True), steps))

@@ -1,0 +1,116 @@
+"""A path pattern as a finite automaton that accepts at least the pattern's paths.
+
+The automaton asks of each node and relationship what can be judged there alone. It leaves out that
+relationships must differ, upper bounds, and predicates that span several steps. So if it accepts no
+walk between two nodes, the pattern has no path, and no path is shorter than its shortest walk.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
+from rayft.graph.cypher.planner.context import (
+    Scope,
+    all_of,
+    conjuncts,
+    free_variables,
+    has_pattern,
+    rename_variables,
+)
+from rayft.graph.cypher.planner.pattern_graph import node_tests, step_test
+from rayft.graph.cypher.syntax import (
+    Binary,
+    Expression,
+    NodePattern,
+    PathPattern,
+    QuantifiedPath,
+    RelationshipPattern,
+    Variable,
+)
+
+__all__ = ["automaton_of"]
+
+# Each repetition that a lower bound demands takes states of its own, up to so many.
+_COPIES_MAX = 4
+_ANY_NODE = NodePattern(None, (), None)
+
+
+def automaton_of(pattern: PathPattern, scope: Scope) -> tuple[Transition, ...]:
+    """The transitions from state 0 to the highest state. ``scope`` is bound before the path."""
+    builder = _Builder(scope)
+    builder.path(pattern, ends=False)
+    return tuple(builder.transitions)
+
+
+class _Builder:
+    def __init__(self, scope: Scope) -> None:
+        self.scope = scope
+        self.transitions: list[Transition] = []
+        self.state = 0
+
+    def path(self, path: PathPattern, *, ends: bool = True) -> None:
+        """Add a path, with or without the tests of the nodes at its ``ends``."""
+        for place, node in enumerate(path.nodes):
+            if ends or 0 < place < len(path.relationships):
+                self._node(node, path.where)
+            if place == len(path.relationships):
+                return
+            step = path.relationships[place]
+            if isinstance(step, QuantifiedPath):
+                self._repeated(step.path, step.hops[0])
+            elif step.hops is None:
+                self._relationship(step, (node, path.nodes[place + 1]), path.where)
+            else:
+                once = PathPattern(None, (_ANY_NODE, _ANY_NODE), (replace(step, hops=None),))
+                least = 1 if step.hops[0] is None else step.hops[0]
+                self._repeated(once, 0 if step.search else least)
+
+    def _repeated(self, path: PathPattern, least: int) -> None:
+        before = self.state
+        for _ in range(1, min(least, _COPIES_MAX)):
+            self.path(path)
+        begin = self._next(Transition(0, 0))
+        self.path(path)
+        self.transitions.append(Transition(self.state, begin))
+        after = self._next(Transition(0, 0))
+        if not least:
+            self.transitions.append(Transition(before, after))
+
+    def _node(self, node: NodePattern, where: Expression | None) -> None:
+        tests = [*node_tests(node, STEP), where]
+        if node.variable in self.scope:
+            tests.append(Binary("=", Variable(STEP), Variable(node.variable)))
+        test = self._local(tests, {node.variable: STEP})
+        if test is not None:
+            self._next(Transition(0, 0, test=test))
+
+    def _relationship(
+        self,
+        step: RelationshipPattern,
+        ends: tuple[NodePattern, NodePattern],
+        where: Expression | None,
+    ) -> None:
+        names = {ends[0].variable: FROM, ends[1].variable: STEP, step.variable: EDGE}
+        test = self._local([step_test(step, typed=False), where], names)
+        self._next(Transition(0, 0, step.direction, step.types, test))
+
+    def _local(
+        self, tests: list[Expression | None], names: dict[str | None, str]
+    ) -> Expression | None:
+        """The conditions that are about one step, whose variables ``names`` gives."""
+        renamed = {name: to for name, to in names.items() if name and name not in self.scope}
+        parts = [rename_variables(part, renamed) for test in tests for part in conjuncts(test)]
+        return all_of(
+            part
+            for part in parts
+            if set() < free_variables(part) - self.scope.keys() <= {EDGE, FROM, STEP}
+            and not (has_pattern(part) or is_random(part))
+        )
+
+    def _next(self, transition: Transition) -> int:
+        """Add a transition from the newest state to a new one, which is returned."""
+        self.transitions.append(replace(transition, source=self.state, target=self.state + 1))
+        self.state += 1
+        return self.state
