@@ -18,7 +18,6 @@ from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.procedures.schema_commands import schema_write_set
 from rayft.graph.cypher.procedures.schema_show import shown_constraints, shown_indexes
 from rayft.graph.cypher.syntax import SchemaCommand
-from rayft.graph.restricted.view import stored_root
 from rayft.graph.rights import Right
 from rayft.graph.storage.schema import KEY, RANGE, TEXT, UNIQUE
 
@@ -99,7 +98,7 @@ def _create(
     kind = constraint or (_KINDS[provider] if len(keys) == 1 else RANGE)
     target = "constraint" if constraint else "index"
     command = SchemaCommand("create", target, kind, name or None, labels[0], tuple(keys))
-    call.changes.apply(schema_write_set(command, stored_root(call.changes.root)))
+    call.changes.apply(schema_write_set(command, call.changes.root))
     yield name, labels, keys, provider, status
 
 
