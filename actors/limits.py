@@ -41,6 +41,10 @@ HTTP_REQUEST_BYTES_MAX = 32 * 1024
 # take to arrive.
 HTTP_BODY_BYTES_MAX = 16 * 2**20
 HTTP_BODY_SECONDS_MAX = 60.0
+# The web page's files are imported on a server's host, by a process with this much memory and time.
+UPLOAD_BYTES_MAX = 64 * 2**20
+UPLOAD_PROCESS_BYTES_MAX = 2**30
+UPLOAD_SECONDS_MAX = 1800.0
 # Explicit transactions of one gateway that were begun by HTTP: nobody's connection ends them.
 HTTP_TRANSACTIONS_MAX = 500
 # Answers to pings that a client does not read.
