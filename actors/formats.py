@@ -68,6 +68,7 @@ __all__ = [
     "OLDEST",
     "PROJECTIONS",
     "READ_LEASES",
+    "REPAIR",
     "RESTRICTED_FUNCTIONS",
     "ROLES",
     "SEARCHED_INDEXES",
@@ -134,6 +135,10 @@ PROJECTIONS = 4
 CHECKPOINTS = 4
 # From here on a large write set may come in parts between other entries (``staging.py``).
 STAGED_WRITES = 4
+
+# From here on servers lend each other blocks and erase deleted data (``server/repair/``), and a
+# checkpoint may list suspended databases.
+REPAIR = 5
 # From here on users have ids, roles keep their former names, homes follow their databases, and a
 # change names the user who has impersonated another (``auth/identities.py``).
 IDENTITIES = 5

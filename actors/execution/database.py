@@ -12,6 +12,9 @@ many are open, small ones that are not in use are closed again once a checkpoint
 A branch begins as a fork of its parent's view. It keeps a second fork as its *base*, for diffs and
 merges. The base is a ``Database`` that no directory lists, so checkpoints treat it like any other.
 Idle branches and bases are closed at any size, since they share with others what is slow to open.
+
+A database is *suspended* on a server that could not apply an entry to it, because a block is
+damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/``) or restored.
 """
 
 from __future__ import annotations
@@ -19,7 +22,8 @@ from __future__ import annotations
 import hashlib
 from bisect import bisect
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from contextlib import suppress
+from functools import cached_property, partial
 from itertools import chain, islice
 from math import inf
 
@@ -37,6 +41,7 @@ from rayft.actors.databases.directory import (
 from rayft.actors.execution.isolation.conflicts import ConflictLog
 from rayft.actors.execution.isolation.locks import WriteLocks
 from rayft.actors.past.pasts import Pasts
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
@@ -49,7 +54,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored.roots import Lender
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
 
 __all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph"]
 
@@ -89,6 +94,15 @@ def _used_ids(root: Root) -> int:
     return root.next_node_id + root.next_relationship_id
 
 
+class _Unreadable(Struct):
+    """Stands for the stored graph of a suspended database, which lacks writes."""
+
+    error: Callable[[], DamageError]
+
+    def open(self, lend: Lender | None = None) -> Root:
+        raise self.error()
+
+
 class Database:
     """A server's graph with its head, committed view, locks and conflict log.
 
@@ -106,6 +120,7 @@ class Database:
     # The first node id and relationship id that no branch of this database has ever committed.
     branch_ids = (0, 0)
     dropped = False
+    is_suspended = False
     used_at = -inf  # when a request last named the database
     newest_file = inf  # the head reads from no block file with a higher number
     # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
@@ -141,13 +156,17 @@ class Database:
 
     def _stored(self) -> StoredRoot | None:
         """The graph to open; None for an empty one."""
+        if self.is_suspended:
+            return _Unreadable(partial(self._databases.damage_error, self.record.number))
         return self._own or self._databases.stored.get(self.record.number)
 
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
         """Let a branch that is being opened have its index again, or share its parent's."""
         if self._indexes is not None and (kept := self._indexes.get(info.name)) is not None:
             return kept
-        return None if self.parent is None else borrowed_index(self.parent.head, root, info)
+        with suppress(DamageError):  # the parent's damage need not be the branch's
+            return None if self.parent is None else borrowed_index(self.parent.head, root, info)
+        return None
 
     @property
     def is_open(self) -> bool:
@@ -183,9 +202,7 @@ class Database:
         if not self.record.is_branch and data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
             return False
         indexes = None if self.parent is None else self.head.schema.indexes
-        self.leader_view = self.ids = None
-        self.conflicts, self.unique_keys = Database.conflicts, Database.unique_keys
-        self.reset(self.record)
+        self.replace_graph(None)
         self._indexes = indexes  # no checkpoint has their contents
         return True
 
@@ -205,7 +222,8 @@ class Database:
     def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
         """Begin anew with ``root``, or else with the graph that ``Databases.stored`` has."""
         self.record, self._view, self.newest_file = record, None, inf
-        self._indexes = None
+        self._indexes, self.is_suspended = None, False
+        self._databases.suspended.discard(record.number)
         self.set_saved()
         self.__dict__.pop("head", None)
         self._databases.open.pop(self, None)
@@ -217,10 +235,29 @@ class Database:
         else:
             self._own = root
 
+    def replace_graph(self, root: Root | StoredRoot | None) -> None:
+        """Do as ``reset`` while the server serves. Open transactions will conflict at COMMIT."""
+        self.leader_view = self.ids = None
+        self.conflicts, self.unique_keys = Database.conflicts, Database.unique_keys
+        self.reset(self.record, root)
+
+    def skip(self, write_set: WriteSet) -> None:
+        """Note the ids that a suspended branch would have taken, which its parent must not use."""
+        ids = Root.empty()
+        for created in write_set:
+            if isinstance(created, CreateNodes):
+                ids.next_node_id = max(ids.next_node_id, int(created.ids.max(initial=-1)) + 1)
+            elif isinstance(created, CreateRelationships):
+                last = int(created.ids.max(initial=-1))
+                ids.next_relationship_id = max(ids.next_relationship_id, last + 1)
+        assert self.parent is not None
+        self.parent.note_branch_ids(ids)
+
     def drop(self) -> None:
         """Remove the graph from later checkpoints. Transactions that have it may still read it."""
         self._own = self._stored()
         self.dropped, self.leader_view = True, None
+        self._databases.suspended.discard(self.record.number)
         self._databases.open.pop(self, None)
         self._databases.unsaved[self.record.number] = None
         if self.base is not None:
@@ -394,6 +431,11 @@ class Databases:
         # The databases whose graphs differ from those, by number; None for one that is dropped.
         self.unsaved: dict[int, Database | None] = {}
         self.pasts = Pasts()
+        self.suspended: set[int] = set()
+        self.damage_error: Callable[[int], DamageError] = lambda _: DamageError(
+            "This database is damaged."
+        )
+        self.restored_count = 0
         self.open: dict[Database, None] = {}  # an ordered set
         self.branched: dict[Database, None] = {}  # likewise, those that have had branches
         # Ordered sets of the databases that were written, each emptied by one periodic job.
@@ -411,8 +453,8 @@ class Databases:
 
     @property
     def dropped_count(self) -> int:
-        """A number that rises whenever a database or a part of a past is dropped."""
-        return self.directory.dropped_count + self.pasts.shelf.removed_count
+        """A number that rises whenever a database or a part of a past is given up."""
+        return self.directory.dropped_count + self.pasts.shelf.removed_count + self.restored_count
 
     def get(self, number: int) -> Database | None:
         """The database with a number, or the base of a branch."""
@@ -441,10 +483,13 @@ class Databases:
         database.set_changed()
         if database.parent is not None:
             database.parent.note_branch_ids(root)
+        self._describe(database, root.database, root.changes.mode)
+
+    def _describe(self, database: Database, uuid: str, capture: str) -> None:
+        """Repeat these two in the directory, so that SHOW DATABASES need not open any graph."""
         record = database.record
-        # The directory repeats these two, so that SHOW DATABASES need not open any graph.
-        if root.database != record.uuid or root.changes.mode != record.capture:
-            record = structs.replace(record, uuid=root.database, capture=root.changes.mode)
+        if uuid != record.uuid or capture != record.capture:
+            record = structs.replace(record, uuid=uuid, capture=capture)
             database.record = record
             self.directory = self.directory.changed(DirectoryChange((record,)))
 
@@ -459,6 +504,34 @@ class Databases:
                 database.unique_keys.forget(version)
             if version == database.view_version:
                 del self.unswept[database]
+
+    def suspend(self, database: Database) -> None:
+        """Give up a database's state in memory, and its past. Checkpoints keep its stored graph."""
+        for one in filter(None, (database, database.base)):
+            one.replace_graph(None)
+            one.is_suspended = True
+            self.unswept.pop(one, None)
+        self.suspended.add(database.record.number)
+        self.pasts.end(database.record.number)
+
+    def suspend_without_past(self) -> None:
+        """Suspend the databases whose pasts could not be loaded."""
+        for number in sorted(self.pasts.damaged):
+            self.suspend(self._by_number[number])
+
+    def take_over(self, database: Database, other: Database, pasts: Pasts) -> None:
+        """Give a database the graphs and the past of ``other``, which has applied the same log."""
+        self._describe(database, other.record.uuid, other.record.capture)
+        for own, theirs in ((database.base, other.base), (database, other)):
+            if own is not None and theirs is not None:
+                root = theirs.committed() or theirs.head
+                own.replace_graph(root.fork() if isinstance(root, Root) else root)
+        if database.parent is not None and other.parent is not None:
+            (a, b), (c, d) = database.parent.branch_ids, other.parent.branch_ids
+            database.parent.branch_ids = max(a, c), max(b, d)
+            self.branched[database.parent] = None
+        self.pasts.take_over(database.record.number, pasts)
+        self.uncompared[database] = None
 
     def close_idle(self, now: float, in_use: Collection[Database]) -> int:
         """Close some idle databases if many are open, and return how many."""
@@ -505,14 +578,19 @@ class Databases:
         if (database := self._by_number.get(number)) is not None:
             self.uncompared.pop(database, None)
 
-    def change(self, change: DirectoryChange, origin: Root | None = None) -> None:
-        """Apply a committed change of the directory. ``origin`` is a new branch's past state."""
+    def change(
+        self, change: DirectoryChange, origin: Callable[[], Root | None] = lambda: None
+    ) -> None:
+        """Apply a committed change of the directory. ``origin`` gives a new branch's past state."""
         stored = []
         for record in change.stored:
             database = self._by_number.get(record.number)
             if database is None:
                 database = self._add(record)
-                self._fork(database, origin)
+                try:
+                    self._fork(database, origin())
+                except DamageError:
+                    self.suspend(database)
             now = database.record  # a write may have been committed since the leader decided
             database.record = structs.replace(record, uuid=now.uuid, capture=now.capture)
             stored.append(database.record)
@@ -571,7 +649,11 @@ class Databases:
         return sorted((one.record.number, *one.branch_ids) for one in self.branched)
 
     def restore(
-        self, directory: Directory, roots: Roots, branch_ids: Iterable[Sequence[int]] = ()
+        self,
+        directory: Directory,
+        roots: Roots,
+        branch_ids: Iterable[Sequence[int]] = (),
+        suspended: Iterable[int] = (),
     ) -> None:
         """Take the databases of a snapshot or a backup."""
         gone = [number for number in self._by_number if directory.numbered(number) is None]
@@ -588,3 +670,6 @@ class Databases:
             self._by_number[number].branch_ids = nodes, relationships
             self.branched[self._by_number[number]] = None
         self._set_directory(directory, gone)
+        self.pasts.restore(())
+        for number in suspended:
+            self.suspend(self._by_number[number])

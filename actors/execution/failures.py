@@ -8,7 +8,8 @@ import uuid
 from rayft.actors.execution.database import READ_ONLY
 from rayft.actors.logs import log
 from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Request
+from rayft.actors.rpc.requests import Begin, Request
+from rayft.actors.storage.damage import UnderRepair
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.graph.errors import CypherError, GraphError, LimitError
@@ -27,6 +28,8 @@ __all__ = [
 
 def failure(request: Request, error: BaseException) -> Reply:
     """Make the reply that reports an error to the client."""
+    if isinstance(error, UnderRepair) and type(request) is Begin and request.read_only:
+        return Reply(request.id, Status.NOT_LEADER)  # so that the gateway asks another server
     shown = for_client(error)
     detail = shown.detail if isinstance(shown, CypherError) else ""
     code, message = shown.code.encode(), shown.message.encode()

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import Any, Final
@@ -28,6 +29,7 @@ from rayft.actors.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Request, Run
 from rayft.actors.statements.query_totals import Totals, query_id
 from rayft.actors.statements.transaction_rows import transaction_name
+from rayft.actors.storage.damage import DamageError
 from rayft.bolt import status as codes
 from rayft.graph.cypher.explain import outline
 from rayft.graph.cypher.index_advice import AdvisedIndex, advised_indexes
@@ -160,8 +162,9 @@ class QueryLog:
                 continue
             missing = []
             if entry.indexes:
-                root = database.recent_root()
-                missing = [index for index in entry.indexes if not index.exists(root)]
+                with suppress(DamageError):
+                    root = database.recent_root()
+                    missing = [index for index in entry.indexes if not index.exists(root)]
             fields = structs.asdict(entry)
             fields |= {"database": database.name, "advice": "; ".join(map(str, missing))}
             found.append({name: fields[name] for name in Totals.__struct_fields__})

@@ -28,7 +28,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 
-__all__ = ["Past", "Period", "reset_root", "retained"]
+__all__ = ["Past", "Period", "database_of", "reset_root", "retained"]
 
 # The work of replaying a journal, in units of about a microsecond.
 WORK_MAX = 2_000_000
@@ -54,6 +54,11 @@ class Period(Struct, array_like=True, gc=False):
 class _Stored(Struct, array_like=True):
     oldest: Mark
     periods: tuple[Period, ...]
+
+
+def database_of(number: int) -> int:
+    """The number of the database whose past has the root with this number."""
+    return (FIRST_NUMBER - number) // _NUMBERS_PER_DATABASE
 
 
 def retained(root: Root) -> Root:
@@ -206,6 +211,17 @@ class Past:
         self._save_journal()
         listed = msgpack.encode(_Stored(self.oldest, self.periods))
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
+
+    def move_to(self, shelf: Shelf) -> None:
+        """Put this past's roots on another shelf, and use that one from now on."""
+        for number in (n for period in self.periods for n in self._numbers(period.serial)):
+            if (root := self._shelf.get(number)) is not None:
+                shelf.put(number, root)
+        self._shelf = shelf
+
+    def exchange_root(self, period: Period, equal: Root | StoredRoot) -> None:
+        """Replace a period's retained root by one with the same contents."""
+        self._shelf.put(self._numbers(period.serial)[0], equal)
 
     @property
     def stored_name(self) -> bytes:

@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from contextlib import suppress
 from itertools import islice
 from typing import Final
 
 from rayft.actors.databases.directory import DatabaseRecord
 from rayft.actors.databases.positions import Position
 from rayft.actors.past.journal import Mark
-from rayft.actors.past.past import Past, retained
-from rayft.actors.past.shelf import Shelf
+from rayft.actors.past.past import Past, database_of, retained
+from rayft.actors.past.shelf import FIRST_NUMBER, Shelf
 from rayft.actors.past.states import END_OF_TIME, Recipe, State
+from rayft.actors.storage.damage import DamageError
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.store import Root
 
@@ -30,6 +30,7 @@ class Pasts:
 
     def __init__(self) -> None:
         self.shelf = Shelf()
+        self.damaged: set[int] = set()  # the databases whose pasts could not be loaded
         self._by_number: dict[int, Past] = {}
         self._unsaved: dict[Past, None] = {}  # an ordered set
         self._built: dict[State, bool] = {}  # whether each was used lately; the newest is last
@@ -61,10 +62,22 @@ class Pasts:
 
     def end(self, number: int) -> None:
         """Erase a database's past, if it has one."""
+        if number in self.damaged:
+            self.damaged.remove(number)
+            for root in self.shelf.stored:
+                if root <= FIRST_NUMBER and database_of(root) == number:
+                    self.shelf.remove(root)
         if (past := self._by_number.pop(number, None)) is not None:
             past.drop()
             self._unsaved.pop(past, None)
             self._built = {state: used for state, used in self._built.items() if state.past != past}
+
+    def take_over(self, number: int, others: Pasts) -> None:
+        """Replace a database's past by the one in ``others``, which loses it."""
+        self.end(number)
+        if (past := others._by_number.pop(number, None)) is not None:
+            past.move_to(self.shelf)
+            self._by_number[number], self._unsaved[past] = past, None
 
     # ----------------------------------------------------------------- states
 
@@ -86,6 +99,8 @@ class Pasts:
 
     def root_at(self, record: DatabaseRecord, index: int, present: Root) -> Root:
         """A database's graph at a log index that an entry names. Raises ``GraphError``."""
+        if record.number in self.damaged:
+            raise DamageError(f"the past of the database '{record.name}' is damaged")
         past = self.get(record.number)
         if past is None or index < past.oldest.log_index:
             raise GraphError(
@@ -117,10 +132,11 @@ class Pasts:
 
     def restore(self, records: Iterable[DatabaseRecord]) -> None:
         """Take the pasts of these databases from the shelf, which has restored a checkpoint."""
-        found = {}
+        found, self.damaged = {}, set()
         for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
-            # Only a server without peers goes on after a damaged block. It must still start.
-            with suppress(CorruptionError):
+            try:
                 if past.load():
                     found[past.number] = past
+            except CorruptionError:
+                self.damaged.add(past.number)
         self._by_number, self._unsaved, self._built = found, {}, {}

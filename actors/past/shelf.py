@@ -27,7 +27,7 @@ class Shelf:
         except KeyError:
             return self.stored.get(number)
 
-    def put(self, number: int, root: Root) -> None:
+    def put(self, number: int, root: Root | StoredRoot) -> None:
         self.changes[number] = root
 
     def remove(self, number: int) -> None:

@@ -184,8 +184,8 @@ class Fleet:
             for number, session in list(link.sessions.items()):
                 session.job = message.jobs.get(number)
         else:
-            with suppress(CorruptionError):  # the reader's own statement reports that
-                self._snapshots.on_damage(message.what)
+            with suppress(CorruptionError):  # this begins the block's repair
+                self._snapshots.blocks.base.read(message.name)
 
     def _send_entries(self, link: Link, after: int, found: EntriesFound) -> None:
         """Send the entries that this server has applied, so that no reader is ahead of it."""

@@ -111,7 +111,7 @@ class Report(_Message):
 class Damaged(_Message):
     """A block of a checkpoint has a wrong checksum, or cannot be read."""
 
-    what: str
+    name: bytes
 
 
 ToReader: TypeAlias = Start | Fetch | Close | Entries | Tick

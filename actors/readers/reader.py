@@ -44,6 +44,7 @@ from rayft.actors.readers.messages import (
 from rayft.actors.rpc.replies import Reply, Status
 from rayft.actors.rpc.requests import Backup, Begin
 from rayft.actors.storage.backup_file import LogPlace
+from rayft.actors.storage.damage import UnderRepair
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.graph.engine import Engine
@@ -84,7 +85,7 @@ class Reader:
         new_engine: NewEngine,
     ) -> None:
         snapshots = SnapshotStore(disk, read_only=True)
-        snapshots.on_damage = self._on_damage
+        snapshots.blocks.damage.on_missing = self._on_damage
         self.follower = LogFollower(snapshots)
         self.executor = Executor(runtime, lambda *_: None, self._run_short, settings, new_engine)
         self._backups = Backups(self.executor)
@@ -127,9 +128,9 @@ class Reader:
         else:
             self._on_tick(message)
 
-    def _on_damage(self, what: str) -> NoReturn:
-        self._send(Damaged(what))
-        raise CorruptionError(f"The server's data directory is damaged: {what}.")
+    def _on_damage(self, name: bytes, what: str) -> NoReturn:
+        self._send(Damaged(name))
+        raise UnderRepair(f"The server's data directory is damaged: {what}.")
 
     # ----------------------------------------------------------------- statements
 

@@ -13,6 +13,7 @@ it from them::
     0xD8 kind wanted   witness u8: 0 or 1
     0xD9 memory        data bytes u64, limit bytes u64, index u64
     0xDA empty entry   index u64
+    0xDB repair        MessagePack (``repair_messages.py``)
 
 Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
 """
@@ -21,6 +22,10 @@ from __future__ import annotations
 
 import struct
 from dataclasses import dataclass
+
+from msgspec import DecodeError, msgpack
+
+from rayft.actors.rpc.repair_messages import RepairNote
 
 __all__ = [
     "Connected",
@@ -41,7 +46,8 @@ __all__ = [
 ]
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
-_ENTRY = 0xDA
+_ENTRY, _REPAIR = 0xDA, 0xDB
+_REPAIR_DECODER: msgpack.Decoder[RepairNote] = msgpack.Decoder(RepairNote)
 _DIGEST_FORM = struct.Struct("<BQ16s")
 _WANTED_FORM = struct.Struct("<BQQQQ")
 _CHUNK_FORM = struct.Struct("<BQQQQ")
@@ -162,6 +168,7 @@ Note = (
     | FreshnessTold
     | Connected
     | KindWanted
+    | RepairNote
 )
 
 
@@ -175,7 +182,7 @@ class SendNote:
 
 def is_note(data: bytes) -> bool:
     """Whether a message between servers is a note, and not one of Raft's messages."""
-    return _DIGEST <= data[0] <= _ENTRY if data else False
+    return _DIGEST <= data[0] <= _REPAIR if data else False
 
 
 def encode_note(note: Note) -> bytes:
@@ -202,6 +209,8 @@ def encode_note(note: Note) -> bytes:
             return head + b"".join(_CONNECTED_FORM.pack(*server) for server in note.servers)
         case KindWanted():
             return bytes((_KIND, note.witness))
+        case _:
+            return bytes((_REPAIR,)) + msgpack.encode(note)
 
 
 def decode_note(data: bytes) -> Note:
@@ -232,6 +241,8 @@ def decode_note(data: bytes) -> Note:
         if data[0] == _CHUNK:
             _, index, term, offset, total = _CHUNK_FORM.unpack_from(data)
             return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
-    except (struct.error, IndexError) as error:
+        if data[0] == _REPAIR:
+            return _REPAIR_DECODER.decode(data[1:])
+    except (struct.error, IndexError, DecodeError) as error:
         raise ValueError(f"a note of a server is damaged: {error}") from error
     raise ValueError("a note of a server is damaged or of a newer version")

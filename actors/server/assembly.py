@@ -41,6 +41,7 @@ from rayft.actors.server.dispatch import Dispatcher
 from rayft.actors.server.event_loop import FromPeer, RaftServer
 from rayft.actors.server.preferred_leader import PreferredLeader
 from rayft.actors.server.reclaimer import Reclaimer, servers_on_host
+from rayft.actors.server.repair.upkeep import Upkeep
 from rayft.actors.server.scrubber import Scrubber
 from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.server.stall_detector import StallDetector, WritePulse
@@ -52,13 +53,13 @@ from rayft.actors.state_machine.quarantine import QuarantinedMachine, open_case,
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine, WitnessReplica
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.data_directory import Identity
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.engine import Engine
-from rayft.graph.errors import CorruptionError
 from rayft.graph.values.temporal.values import date_time_of
 
 __all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
@@ -205,7 +206,7 @@ class Assembly:
         self._reporting = threading.Lock()  # of damage, which two threads may find at once
         self._open()
         self._build(inform)
-        self.snapshots.on_damage = self._on_damage
+        self._watch_files()
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
 
@@ -256,8 +257,13 @@ class Assembly:
                 files = self._around.neighbours
                 saved, graphs = files.saved if files else None, self.replica.loads_graphs
                 meta, roots = self.snapshots.read(name, saved, graphs=graphs)
+                if meta.log_format >= formats.REPAIR:
+                    self.snapshots.blocks.damage.on_missing = _raise_damage
                 self.replica.restore(meta, roots)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
+            except DamageError as error:  # in the upload of a restore
+                refusal = DirectoryRefused(f"{error.message}. {DAMAGED}")
+                self._enter_quarantine(self.snapshots.meta(name), refusal)
             except DirectoryRefused as error:
                 self._enter_quarantine(self.snapshots.meta(name), error)
         if self.case is None:
@@ -283,10 +289,39 @@ class Assembly:
         open_case(disk, Divergence(meta.index, meta.index, damage), self._time())
         self.case = resume(disk, self.snapshots)
 
-    def _on_damage(self, what: str) -> NoReturn:
-        """Act on a damaged block that any thread has found: go to quarantine, if that can help.
+    def _watch_files(self) -> None:
+        """Set up the repair of the damage that is found from now on."""
+        blocks = self.snapshots.blocks
+        self._upkeep = Upkeep(
+            self.machine_thread,
+            self.snapshots,
+            self._around.spawn,
+            self._other_members,
+            lambda: [server for server, _ in self._links.connected()],
+        )
+        self.snapshots.on_damage = self._on_damage
+        blocks.damage.on_missing, blocks.damage.on_rot = self._on_missing, self._on_rot
+        self.replica.restore_parts.offer = blocks.offer
 
-        A server without another voter goes on, and fails the work that needs the block.
+    def _other_members(self) -> set[int]:
+        return {member.server_id for member in self.core.membership.members} - {self.server_id}
+
+    def _on_missing(self, name: bytes, what: str) -> NoReturn:
+        """Have a damaged block repaired, which any thread may have found."""
+        is_too_early = self.replica.format < formats.REPAIR and self._other_members()
+        if is_too_early or not self.machine.has_graph:
+            self._on_damage(what)
+        self._upkeep.repairer.on_missing(name, what)
+
+    def _on_rot(self, what: str) -> None:
+        """Restart, because memory may hold what was read of a block after it went bad."""
+        if self._other_members():
+            self._around.fail(Restart(f"{what}, and was in use"))
+
+    def _on_damage(self, what: str) -> NoReturn:
+        """Act on damage that no copy of a block repairs: go to quarantine, if that can help.
+
+        A server without another voter goes on, and fails the work that needs the file.
         """
         log.critical("a file of the newest snapshot is damaged", reason=what)
         if set(self.core.membership.voters) - {self.server_id}:
@@ -294,8 +329,8 @@ class Assembly:
             with self._reporting:
                 self.diverged(Divergence(index, index, what))
             self._around.fail(Diverged(what))
-        self.machine.damage = what
-        raise CorruptionError(
+        self._upkeep.repairer.beyond_repair = what
+        raise DamageError(
             f"The data directory of server {self.server_id} is damaged: {what}. No other server "
             "has a copy. Restore a backup into a new cluster."
         )
@@ -529,6 +564,8 @@ class Assembly:
         self.machine.reading.shed()
         self.reclaimer.sweep()
         self.machine_thread.worker.submit(self._scrubber.sweep)
+        if self.case is None:
+            self.machine_thread.worker.submit(self._upkeep.sweep)
         self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
         self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
         self._unheard_due = True
@@ -572,3 +609,7 @@ class Assembly:
             log.warning("no leader", term=self.core.term)
         elif leader != self.settings.server_id:
             log.info("new leader", leader=leader, term=self.core.term)
+
+
+def _raise_damage(name: bytes, what: str) -> NoReturn:
+    raise DamageError(what)

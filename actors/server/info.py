@@ -19,10 +19,12 @@ from rayft.actors.state_machine.log_only import LogOnlyReplica
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.statements.refused_writes import refusal_text
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.data_directory import DataDirectory
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.growth import data_bytes
+from rayft.graph.storage.store import Root
 
 _PACKER = Packer()
 
@@ -110,7 +112,10 @@ def storage_info(
     replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
-        root = replica.databases.named(request.database).recent_root()
+        try:
+            root = replica.databases.named(request.database).recent_root()
+        except DamageError:  # ``health`` says so
+            root = Root.empty()
         nodes, relationships = root.node_count, root.relationship_count
         items = [
             ("vertex_count", nodes),

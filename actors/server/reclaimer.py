@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from math import inf
 
@@ -27,8 +28,10 @@ from rayft.actors.execution.database import Database
 from rayft.actors.execution.memory_pool import LARGE_WRITES_PART
 from rayft.actors.raft.membership import Membership
 from rayft.actors.server.threads import MachineThread
+from rayft.actors.storage.damage import DamageError
 from rayft.graph.storage.compaction import compact, takes_long
 from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.values import DECODED
 
@@ -161,6 +164,9 @@ class Reclaimer:
             waiting.pop(database, None)
             if not database.is_open or not database.gains_by_compacting(database.head):
                 continue
+            if not self._fits_on_disk(database):
+                waiting[database] = None
+                continue
             # What its branches still read is no garbage, and a compacted column would be a copy.
             is_thorough = thorough and not databases.directory.branches_of(database.record)
             if long_writes.of(database) and not (thorough or self._pool.refusing):
@@ -174,7 +180,11 @@ class Reclaimer:
                 )
                 self._machine.executor.runtime.run_reads(task)
                 return
-            if has_freed := database.compact(is_thorough, goes_on):
+            try:
+                has_freed = database.compact(is_thorough, goes_on)
+            except DamageError:
+                continue
+            if has_freed:
                 self._note_large_work()
             if has_freed or is_large or not goes_on():
                 waiting[database] = None
@@ -183,6 +193,12 @@ class Reclaimer:
         if thorough or self._clock() > self._last_due:
             self._want_last_checkpoint()
         self._compacting = False
+
+    def _fits_on_disk(self, database: Database) -> bool:
+        """Whether a checkpoint could write a compacted graph. One that cannot frees no space."""
+        machine = self._machine
+        is_full = bool(machine.room.disk_trouble)
+        return not is_full or data_bytes(database.head) < machine.host.free_bytes() // 2
 
     def _note_large_work(self) -> None:
         self._pool.freed()
@@ -212,7 +228,8 @@ class Reclaimer:
         ``frees`` says that the round of compaction is for FREE MEMORY.
         """
         compacted = start.fork()
-        compact(compacted, thorough=thorough)
+        with suppress(DamageError):
+            compact(compacted, thorough=thorough)
 
         def adopt() -> None:
             if database.is_open:

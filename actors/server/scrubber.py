@@ -7,6 +7,7 @@ months, and by then the other servers' copies may be damaged, too.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 
 from rayft.actors.server.worker import Task
 from rayft.actors.storage.block_directory import BlockDirectory
@@ -49,7 +50,7 @@ class Scrubber:
         try:
             self._step()
         except CorruptionError:
-            pass  # a server without peers has reported the block, and goes on with the others
+            pass  # the table is damaged, which has been reported
         except BaseException as error:
             self._on_failure(error)
         self._running = False
@@ -62,7 +63,10 @@ class Scrubber:
                 checkpoint.read_at(checkpoint.manifest.settled)
         read = 0
         for count, name in enumerate(self._names, 1):
-            read += len(checkpoint.read(name) or b"")  # a later checkpoint may lack the block
+            if (row := checkpoint.table.get(name)) is not None:  # a later checkpoint may lack it
+                read += row.size
+                with suppress(CorruptionError):  # its repair has begun
+                    checkpoint.read_at(row.place)
             if read >= STEP_BYTES or count >= STEP_BLOCKS:
                 return
         self._names, self._due_at = None, self._clock() + PASS_SECONDS

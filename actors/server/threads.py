@@ -36,11 +36,13 @@ from rayft.actors.raft.ready import (
     SoftState,
 )
 from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
+from rayft.actors.rpc.repair_messages import RepairNote
 from rayft.actors.server.adoption import Adoption
 from rayft.actors.server.worker import NewWorker, Task, Worker
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine
 from rayft.actors.storage.compaction import IDLE_SECONDS, Compaction
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.actors.storage.roots import Roots
 from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
@@ -48,7 +50,7 @@ from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.vectors import VectorIndex
 
-__all__ = ["LogThread", "MachineThread", "start_thread"]
+__all__ = ["LogThread", "MachineThread", "Observer", "start_thread"]
 
 
 # The delay after the last append before the commit index is written by itself.
@@ -221,6 +223,23 @@ class LogThread:
         self._worker.submit(lambda: self._wal.compact(keep_from))
 
 
+class Observer:
+    """Is told what the state machine's thread does (``repair/upkeep.py``). This one ignores it."""
+
+    def applied(self, entries: Sequence[Entry]) -> None: ...
+
+    def saved(self, index: int) -> None: ...
+
+    def restored(self, index: int) -> None: ...
+
+    def on_note(self, peer: int, note: RepairNote) -> None: ...
+
+    def on_unsavable(self, graph: int) -> None: ...
+
+    def holds_checkpoint(self, *, is_needed: bool) -> bool:
+        return False
+
+
 class MachineThread:
     """The state machine's thread, which also takes and installs snapshots.
 
@@ -247,6 +266,8 @@ class MachineThread:
         neighbours: NeighbourFiles | None = None,
     ) -> None:
         self.machine = machine
+        self.observer = Observer()
+        self.saved_indexes = neighbours.saved if neighbours else None
         self._neighbours = neighbours
         self._neighbours_at = 0.0  # when to look whether one is worth saving; inf: one is saved
         self._snapshots = snapshots
@@ -262,6 +283,8 @@ class MachineThread:
         self._awaits_whole = False  # a snapshot is due, and the replica is amid a transaction
         self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
         self._wanted = 0  # somebody needs a snapshot of at least this index
+        self._needed = 0  # likewise, another server
+        self._is_owed = False  # a snapshot is wanted even if the log has not grown
         self._spawn = spawn
         self._clock = clock
         self._thread_time = thread_time
@@ -303,6 +326,7 @@ class MachineThread:
             self._applied_at = self._clock()
             self._compaction.work_seconds += self._thread_time() - started
             self._compaction.applied(some)
+            self.observer.applied(some)
             self._maybe_save()
 
     def _turn(self) -> float:
@@ -327,7 +351,10 @@ class MachineThread:
         self.machine.reading.refused(tokens)
 
     def on_peer_note(self, peer: int, note: Note) -> None:
-        self.worker.submit(lambda: self.machine.on_peer_note(peer, note))
+        if isinstance(note, RepairNote):
+            self.worker.submit(partial(self.observer.on_note, peer, note))
+        else:
+            self.worker.submit(partial(self.machine.on_peer_note, peer, note))
 
     # ----------------------------------------------------------------- snapshots
 
@@ -335,6 +362,19 @@ class MachineThread:
     def saving(self) -> bool:
         """Whether a snapshot is being written."""
         return self._saving
+
+    @property
+    def takes_snapshots(self) -> bool:
+        return self._compaction.is_enabled
+
+    @property
+    def snapshot_index(self) -> int:
+        return self._compaction.snapshot_index
+
+    def save_again(self) -> None:
+        """Take a checkpoint soon, if need be of an empty entry. In the state machine's thread."""
+        self._is_owed = True
+        self._maybe_save()
 
     def limit_log(self, bytes_max: int, kept_bytes_max: int) -> None:
         """Set the memory limits for the log. Call this in the state machine's thread."""
@@ -369,7 +409,7 @@ class MachineThread:
         """Take a snapshot now, unless there is one of log index ``at_least`` or later."""
 
         def task() -> None:
-            self._wanted = max(self._wanted, at_least)
+            self._wanted = self._needed = max(self._wanted, at_least)
             self._maybe_save()
 
         self.worker.submit(task)
@@ -401,10 +441,15 @@ class MachineThread:
             and self.machine.has_graph
             and compaction.is_enabled
         )
-        if replica.restore_parts.wants_checkpoint:
-            self._wanted = max(self._wanted, replica.applied_index)
+        if replica.restore_parts.wants_checkpoint or (self._is_owed and not self._saving):
+            self._wanted = self._needed = max(self._wanted, replica.applied_index)
+            if self._is_owed and not compaction.lacks(replica.applied_index):
+                self.machine.ask_for_entry(replica.applied_index + 1)
         wanted = self._wanted <= replica.applied_index and compaction.lacks(self._wanted)
         if self._saving or not (wanted or self._compaction.due):
+            return
+        is_needed = compaction.is_overdue or self.is_short or compaction.lacks(self._needed)
+        if self.observer.holds_checkpoint(is_needed=is_needed):
             return
         if not self._snapshots.has_room():
             if not self._snapshot_did_not_fit:
@@ -413,7 +458,7 @@ class MachineThread:
             return
         self._snapshot_did_not_fit = False
         if isinstance(self.machine, WitnessMachine):
-            self._saving = True
+            self._saving, self._is_owed = True, False
             self._freed_bytes = self._compaction.begin()
             self.machine.fetch(max(self._compaction.halfway, self._wanted), self._fetched)
             return
@@ -421,7 +466,7 @@ class MachineThread:
         if captured is None:
             self._awaits_whole = True
             return
-        self._saving = True
+        self._saving, self._is_owed = True, False
         self._freed_bytes = self._compaction.begin()
         self._dropped_count = replica.databases.dropped_count
         self._spawn("snapshot", partial(self._save, *captured))
@@ -429,7 +474,7 @@ class MachineThread:
     def _save(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Write a snapshot. It runs in a thread of its own."""
         try:
-            started, saved = self._clock(), self._neighbours.saved if self._neighbours else None
+            started, saved = self._clock(), self.saved_indexes
             self._paused_seconds = 0.0
             written = self._snapshots.write(meta, roots, self._new_rest(), saved)
             seconds = round(self._clock() - started, 3)
@@ -447,6 +492,8 @@ class MachineThread:
             self.worker.submit(partial(self._given_up, meta.index))
         except CorruptionError as error:
             log.error("no snapshot is taken", reason=error.message)
+            if isinstance(error, DamageError) and error.graph is not None:
+                self.worker.submit(partial(self.observer.on_unsavable, error.graph))
             self.worker.submit(partial(self._given_up, 0))
         except BaseException as error:
             self._on_failure(error)
@@ -488,12 +535,18 @@ class MachineThread:
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
         archiving, archived = self.machine.archiving, self.machine.replica.archived.index
-        keep_from = self._compaction.keep_from(meta.index, self._snapshots.lent(), archived)
+        keep_from = self._compaction.keep_from(
+            meta.index,
+            self._snapshots.lent(),
+            archived,
+            frees_space=self._snapshots.blocks.frees_space,
+        )
         if self._compaction.unarchived != archiving.lost:
             archiving.lost = self._compaction.unarchived
             log.error("dropped log entries that were not archived", archived=archiving.lost)
         membership = meta.decoded_membership()
         self._post(SnapshotSaved(meta.index, meta.term, keep_from, membership))
+        self.observer.saved(meta.index)
         if self._ending:
             self._maybe_save()  # the one that was under way may be older than what is wanted
             if not self._saving:
@@ -528,7 +581,6 @@ class MachineThread:
 
     def install(self, name: str, mark: SnapshotMark) -> None:
         """Load a snapshot that has arrived from the leader, and take its state."""
-        files = self._neighbours
 
         def task() -> None:
             replica, memory = self.machine.replica, self.machine.executor.memory
@@ -536,7 +588,7 @@ class MachineThread:
                 if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
                     raise Restart("its memory limit has no room for a snapshot beside its graph")
                 memory.expect_growth()
-                saved = files.saved if files else None
+                saved = self.saved_indexes
                 meta, roots = self._snapshots.read(name, saved, graphs=replica.loads_graphs)
                 membership = meta.decoded_membership()
                 replica.restore(meta, roots)
@@ -545,6 +597,7 @@ class MachineThread:
                 self._snapshots.remove(name)  # or the next start would begin from it
                 self._post(SnapshotRefused(*mark))
                 return
+            self.observer.restored(meta.index)
             self.machine.restored()
             self._has_image = not meta.is_checkpoint
             self._compaction.at(meta.index, self._snapshots.size(name))

@@ -34,6 +34,7 @@ from rayft.actors import limits
 from rayft.actors.logs import log
 from rayft.actors.rpc.peer_messages import DigestFound
 from rayft.actors.state_machine.log_commands import DigestAgreed
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.roots import StoredRoot, opened
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.storage.digest import DIGEST_BYTES, quick_digest
@@ -152,7 +153,10 @@ class DigestWatch:
                 self._turn += 1
                 turn = self._turn
             began = self._clock()
-            found = _joined([quick_digest(opened(root, unfilled_index), turn) for root in roots])
+            try:
+                found = _joined([quick_digest(opened(one, unfilled_index), turn) for one in roots])
+            except DamageError:
+                continue  # this server takes no part in the comparison
             del roots
             with self._lock:
                 self._stretch = min(max(1.0, (self._clock() - began) / CHEAP_SECONDS), STRETCH_MAX)

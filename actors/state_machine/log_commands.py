@@ -63,6 +63,7 @@ from rayft.actors.databases.directory import DirectoryChange
 from rayft.actors.past.journal import Mark
 from rayft.actors.raft.messages import EntryKind
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.cdc.change_log import MODES
 
 __all__ = [
     "DIGEST_ASKED",
@@ -141,6 +142,7 @@ _KIND_IN_DATABASES = 15
 _KIND_DATABASES = 16
 _KIND_DIGESTS_ASKED = 17
 _KIND_RESTORED_IN = 18
+_KIND_RESTORED_ANEW = 30
 _KIND_MERGED = 19
 _KIND_PAST = 20
 _KIND_STAGED_PART = 21
@@ -164,6 +166,7 @@ FIRST_FORMATS = {
     _KIND_DATABASES: formats.DATABASES,
     _KIND_DIGESTS_ASKED: formats.DATABASES,
     _KIND_RESTORED_IN: formats.DATABASES,
+    _KIND_RESTORED_ANEW: formats.REPAIR,
     _KIND_MERGED: formats.DATABASES,
     _KIND_PAST: formats.DATABASES,
     _KIND_STAGED_PART: formats.STAGED_WRITES,
@@ -260,6 +263,8 @@ class RestoreEnded:
     size: int
     transaction: TransactionId
     database: int = 0
+    # If the leader cannot open the old graph: the mode of a change log that begins anew.
+    capture: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -471,6 +476,9 @@ def encode_restore(command: RestoreCommand) -> bytes:
         case RestoreEnded():
             number = _COUNT.pack(command.database) if command.database else b""
             head = _HEAD.pack(VERSION, _KIND_RESTORED_IN if number else _KIND_RESTORE_ENDED)
+            if command.capture:
+                head = _HEAD.pack(VERSION, _KIND_RESTORED_ANEW)
+                number = _COUNT.pack(command.database) + bytes((MODES.index(command.capture),))
             identity = _ID.pack(*command.transaction)
             return head + _RESTORE.pack(name, command.size) + identity + number
         case RestoreDropped():
@@ -593,7 +601,7 @@ def is_reset(payload: bytes) -> bool:
 
 def is_restore_end(payload: bytes) -> bool:
     """Whether a payload replaces a graph by a backup."""
-    return payload[1] in (_KIND_RESTORE_ENDED, _KIND_RESTORED_IN)
+    return payload[1] in (_KIND_RESTORE_ENDED, _KIND_RESTORED_IN, _KIND_RESTORED_ANEW)
 
 
 def is_transactions(data: bytes) -> bool:
@@ -694,6 +702,12 @@ def _decode_merge(payload: bytes) -> BranchMerged:
 def _decode_restored_in(payload: bytes) -> RestoreEnded:
     ended = _decode_restore_ended(payload[: -_COUNT.size])
     return replace(ended, database=_COUNT.unpack(payload[-_COUNT.size :])[0])
+
+
+def _decode_restored_anew(payload: bytes) -> RestoreEnded:
+    if payload[-1] >= len(MODES):
+        raise CorruptionError("a log entry is damaged: it names no mode of a change log")
+    return replace(_decode_restored_in(payload[:-1]), capture=MODES[payload[-1]])
 
 
 def _decode_named(payload: bytes, offset: int = _HEAD.size) -> Transactions:
@@ -798,6 +812,7 @@ _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_DATABASES: _decode_databases,
     _KIND_DIGESTS_ASKED: _decode_digests_asked,
     _KIND_RESTORED_IN: _decode_restored_in,
+    _KIND_RESTORED_ANEW: _decode_restored_anew,
     _KIND_MERGED: _decode_merge,
     _KIND_PAST: lambda payload: PastChanged(*_decode_change(payload, PastChange.decode)),
     _KIND_STAGED_PART: _decode_staged_part,

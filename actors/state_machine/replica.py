@@ -17,7 +17,8 @@ format 3 of the log on (``formats.ELEMENT_IDS``), on all servers from the same e
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from itertools import repeat
 from typing import Any
@@ -59,9 +60,11 @@ from rayft.actors.state_machine.log_commands import (
 )
 from rayft.actors.state_machine.outcomes import OutcomeTable
 from rayft.actors.state_machine.restore_parts import RestoreParts
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import decode as decode_write_set
 
@@ -236,10 +239,25 @@ class Replica:
                 root = database.view() if ours else database.head  # a view would cost a fork
                 past.record(self.applied_index, self._time_ms, own, root)
 
-    def _apply_write_sets(self, database: Database, write_sets: Iterable[bytes]) -> None:
-        for encoded in write_sets:
-            database.apply(decode_write_set(encoded), encoded)
-        self._show_head(database)
+    def _apply_write_sets(self, database: Database, write_sets: Sequence[bytes]) -> None:
+        if not database.is_suspended:
+            try:
+                for encoded in write_sets:
+                    database.apply(decode_write_set(encoded), encoded)
+                self._show_head(database)
+                return
+            except DamageError:
+                self.databases.suspend(database)
+        for encoded in write_sets if database.parent is not None else ():
+            database.skip(decode_write_set(encoded))
+
+    @contextmanager
+    def _unless_damaged(self, database: Database) -> Iterator[None]:
+        """Suspend a database if its part of an entry needs a damaged block. The rest is applied."""
+        try:
+            yield
+        except DamageError:
+            self.databases.suspend(database)
 
     def _show_head(self, database: Database) -> None:
         """Make a database's head its committed graph, after an entry of another leader."""
@@ -256,10 +274,9 @@ class Replica:
         elif isinstance(command, RestorePart):
             self.restore_parts.add(command)
         elif isinstance(command, RestoreEnded):
-            if not ours:
-                database = self._numbered(command.database)
-                database.head = _adopted(self._restored(command), database)
-                self._show_head(database)
+            if command.capture or not ours:
+                self._end_restore(command)
+            self.databases.restored_count += 1
             self._begin_past(command.database)  # the ids of the backup mean other things
             self.restore_parts.clear()
             self.outcomes.record([command.transaction], index)
@@ -305,10 +322,13 @@ class Replica:
         for number in change.dropped:
             self._led.pop(self._numbered(number), None)
             self.pasts.end(number)
-        origin = None
-        if change.as_of and change.stored and change.stored[0].parent is not None:
+
+        def origin() -> Root | None:
+            if not change.as_of or change.stored[0].parent is None:
+                return None
             parent = self._numbered(change.stored[0].parent)
-            origin = self.pasts.root_at(parent.record, change.as_of, parent.view())
+            return self.pasts.root_at(parent.record, change.as_of, parent.view())
+
         if self.format >= formats.IDENTITIES:
             self.users = moved_homes(self.users, self.databases.directory, change)
         self.databases.change(change, origin)
@@ -323,7 +343,8 @@ class Replica:
         self.pasts.end(number)
         database = self.databases.get(number)
         if database is not None and database.record.past_seconds:
-            self.pasts.begin(number, self.applied_index, self._time_ms, database.view())
+            with self._unless_damaged(database):
+                self.pasts.begin(number, self.applied_index, self._time_ms, database.view())
 
     def begin_pasts(self) -> None:
         """Let all pasts begin at ``applied_index``, before a log is replayed on a backup."""
@@ -334,17 +355,19 @@ class Replica:
         change = command.change
         for number, oldest in change.forgotten:
             if (past := self.pasts.to_change(number)) is not None:
-                if oldest >= past.latest:
-                    past.end_period(self._numbered(number).view())
-                past.forget(oldest)
+                with self._unless_damaged(self._numbered(number)):
+                    if oldest >= past.latest:
+                        past.end_period(self._numbered(number).view())
+                    past.forget(oldest)
         if change.erased is not None:
             self._begin_past(change.erased)
         if change.reset is not None and (self.has_branches or self.databases.get(change.reset[0])):
             database = self._numbered(change.reset[0])
             if not ours:
-                earlier = self.pasts.root_at(database.record, change.reset[1], database.view())
-                database.head = _adopted(reset_root(earlier, database.head), database)
-                self._show_head(database)
+                with self._unless_damaged(database):
+                    earlier = self.pasts.root_at(database.record, change.reset[1], database.view())
+                    database.head = _adopted(reset_root(earlier, database.head), database)
+                    self._show_head(database)
             if (past := self.pasts.to_change(change.reset[0])) is not None:
                 past.retain(index, self._time_ms, database.view())
         if command.transaction.gateway:  # otherwise their time is over
@@ -364,12 +387,27 @@ class Replica:
         A leader calls this before proposing.
         """
         first = self.databases.get(FIRST.number)
-        if format < formats.ELEMENT_IDS or not cluster_id or first is None or first.head.database:
+        if format < formats.ELEMENT_IDS or not cluster_id or first is None:
+            return []
+        if first.record.uuid or first.head.database:
             return []
         first.head.database = str(UUID(cluster_id))
         if not self.leading_term:
             self._show_head(first)
         return [first]
+
+    def _end_restore(self, ended: RestoreEnded) -> None:
+        database = self._numbered(ended.database)
+        with self._unless_damaged(database):
+            if ended.capture:
+                root = self._restored(ended)
+                uuid = root.database or database.record.uuid
+                settings = LogSettings(ended.capture, "", int(ended.restore[:8], 16))
+                database.replace_graph(root)
+                root.database, root.changes = uuid, ChangeLog().set(settings)
+            else:
+                database.head = _adopted(self._restored(ended), database)
+            self._show_head(database)
 
     def _restored(self, ended: RestoreEnded) -> Root:
         restore_parts = self.restore_parts
@@ -384,7 +422,8 @@ class Replica:
         assert not self.pending
         self.leading_term = term
         self.take_lead(self.databases.system)
-        self.take_lead(self.database)
+        with suppress(DamageError):
+            self.take_lead(self.database)
 
     def take_lead(self, database: Database) -> None:
         """Prepare a database for a leader's requests, at its first use in the term."""
@@ -474,6 +513,8 @@ class Replica:
         """The contents of a snapshot of this moment; None amid a command or an image's upload."""
         if self.whole_index < self.applied_index or self.restore_parts.parts:
             return None
+        if self.databases.suspended and self.format < formats.REPAIR:
+            return None
         self.pasts.save()
         default = self.database.record
         meta = SnapshotMeta(
@@ -497,17 +538,22 @@ class Replica:
         return meta, self.restore_parts.added_to(self.databases.roots())
 
     def _directory_pages(self) -> Sequence[Mapping[Any, Any]]:
-        """The ids that branches have used, and then the pages of the directory, for a snapshot."""
+        """A page with the ids of branches and the suspended databases, and then the directory."""
         if self.format < formats.DATABASES:
             return ()
-        return [{"ids": self.databases.branch_ids()}, *self.databases.directory.pages()]
+        first: dict[str, Any] = {"ids": self.databases.branch_ids()}
+        if self.databases.suspended:
+            first["suspended"] = sorted(self.databases.suspended)
+        return [first, *self.databases.directory.pages()]
 
     def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
         """Replace this replica's state by that of a snapshot."""
         assert not self.leading_term
         if meta.databases:
             directory = Directory.of_pages(meta.databases[1:])
-            self.databases.restore(directory, roots, meta.databases[0]["ids"])
+            self.databases.restore(
+                directory, roots, meta.databases[0]["ids"], meta.databases[0].get("suspended", ())
+            )
         else:
             root = opened(roots[0])
             first = structs.replace(

@@ -22,6 +22,7 @@ explicit transaction that was open before conflicts afterwards.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
@@ -54,6 +55,7 @@ from rayft.actors.statements.restore_statements import (
     parse_restore,
 )
 from rayft.actors.storage.backup_file import MAGIC, DatabasesHead, read_backup_head
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.packed_blocks import RecordSplitter
 from rayft.actors.storage.snapshot_file import FileReader, read_parts
 from rayft.bolt import status as codes
@@ -259,6 +261,8 @@ class Restorer:
             if isinstance(found, Exception):
                 raise found
             _check_target(upload.database, upload.replace)
+            if is_lost := _is_lost(upload.database):
+                self._require(formats.REPAIR, "A restore of a damaged database")
             upload.database.check_size(found)
             if any(index.kind in SEARCHED for index in found.indexes()):
                 self._require(formats.SEARCHED_INDEXES, "Vector and full-text indexes")
@@ -274,6 +278,10 @@ class Restorer:
         ended = RestoreEnded(
             upload.name, upload.proposed, transaction_id(context), database.record.number
         )
+        if is_lost:  # there is no head to replace, so this server applies it as the others do
+            ended = dataclasses.replace(ended, capture=database.record.capture)
+            self._writer.propose_directory(log_commands.encode_restore(ended), [done(context)])
+            return
         self._replica.exchange(database, found)
         self._writer.long_writes.restart(database)
         self._writer.propose(
@@ -325,6 +333,8 @@ def _check_target(database: Database, replace: bool) -> None:
         raise database.unavailable()
     database.check_not_read_only()
     database.check_without_branches("be restored")
+    if replace and _is_lost(database):
+        return
     root = database.head
     schema = len(root.indexes()) + len(root.constraints())
     if replace or not (root.node_count or schema):
@@ -334,6 +344,15 @@ def _check_target(database: Database, replace: bool) -> None:
         "and constraints) and would be overwritten. To allow that, restore with --replace",
         codes.REQUEST_INVALID,
     )
+
+
+def _is_lost(database: Database) -> bool:
+    """Whether a database's graph cannot be opened, because it is damaged."""
+    try:
+        database.view()
+    except DamageError:
+        return True
+    return False
 
 
 def _damaged(what: str) -> GraphError:

@@ -44,6 +44,8 @@ class RestoreParts:
         self._uuid = ""
         self._uncaptured_bytes = 0
         self._is_captured = False
+        # Is given the name and the bytes of each block, since a stored one may be damaged.
+        self.offer: Callable[[bytes, Callable[[], bytes]], None] = lambda name, data: None
 
     @property
     def held_bytes(self) -> int:
@@ -68,6 +70,8 @@ class RestoreParts:
         if self._blocks is not None:
             blocks = split_records(part.data)
             self._blocks.add(blocks)
+            for block in blocks:
+                self.offer(block.name, block.unpack)
             self._uncaptured_bytes += sum(block.size for block in blocks)
         elif part.offset == 0 and part.data[: len(BLOCKS_MAGIC)] == BLOCKS_MAGIC:
             self._blocks = UploadedBlocks()

@@ -56,7 +56,7 @@ class StateMachine:
     """
 
     has_graph = True
-    damage = ""  # what is wrong with a file that no other server can replace
+    damage = ""  # which databases are damaged here, and the remedy
 
     def __init__(
         self, replica: Replica, executor: Executor, host: Host, watch: DigestWatch | None = None
@@ -81,7 +81,7 @@ class StateMachine:
     @property
     def health(self) -> str:
         """A description of this server's health problem; empty if it has none."""
-        if trouble := self.room.disk_trouble or self.damage:
+        if trouble := "; ".join(filter(None, (self.room.disk_trouble, self.damage))):
             return trouble
         if self.watch.undecided:
             return (
@@ -89,6 +89,10 @@ class StateMachine:
                 "majority agrees"
             )
         return ""
+
+    def note_health(self, peer: int, text: str) -> None:
+        """Record another server's health problem; an empty text ends it."""
+        self._unhealthy[peer] = (self._clock() if text else -inf), text
 
     def unhealthy(self) -> dict[int, str]:
         """The health problems of this server and of others, by server id.
@@ -272,7 +276,7 @@ class StateMachine:
         elif isinstance(note, ImageWanted):
             if peer not in self.host.witnesses():
                 text = f"diverged, and is being sent another state: {note.offset} bytes so far"
-                self._unhealthy[peer] = (self._clock(), text)
+                self.note_health(peer, text)
             self.host.send_image(peer, note)
         elif isinstance(note, (DiskRoom, MemoryRoom)):
             self.room.on_report(peer, note)

@@ -7,14 +7,16 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
+from rayft.actors import limits
 from rayft.actors.storage.block_files import (
     BlockFile,
     BlockWriter,
-    OnDamage,
+    Place,
     file_name,
     file_number,
 )
 from rayft.actors.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.storage.damage import Damage, OnDamage
 from rayft.actors.storage.disk import Disk
 from rayft.graph.errors import CorruptionError
 
@@ -39,7 +41,10 @@ class BlockDirectory:
         self.base = Checkpoint.empty()
         self._disk = disk
         self._directory = directory
-        self._on_damage = on_damage
+        self.damage = Damage(on_damage)
+        # Whether checkpoints are taken to free disk space, and the files that they are to empty.
+        self.frees_space = False
+        self.to_empty: frozenset[int] = frozenset()
         self._lock = threading.RLock()
         self._base_name = ""
         self._drafts: set[Draft] = set()
@@ -52,13 +57,43 @@ class BlockDirectory:
         for number, length in manifest.lengths.items():
             path = self._path(number)
             try:
-                file = self._open.get(number) or BlockFile(self._disk, path, self._on_damage)
+                file = self._open.get(number) or BlockFile(self._disk, path, self._on_bad_block)
             except FileNotFoundError:
                 raise CorruptionError(f"its file {path} is missing") from None
             if file.size < length:
                 raise CorruptionError(f"its file {path} ends too early")
             files[number] = self._open[number] = file
         return Checkpoint(manifest, files)
+
+    def named_base(self) -> tuple[str, Checkpoint]:
+        with self._lock:
+            return self._base_name, self.base
+
+    def room_bytes(self) -> int:
+        """How much a checkpoint may still write. One that frees space uses most of the reserve."""
+        parts = 8 if self.frees_space else 2
+        return self._disk.free_bytes() - limits.DISK_FREE_BYTES_MIN // parts
+
+    def _on_bad_block(self, place: Place, what: str, was_viewed: bool) -> bytes:
+        name, damage = place[0], self.damage
+        if was_viewed:
+            damage.on_rot(what)
+        if (copy := damage.copies.get(name)) is not None:
+            return copy
+        base = self.base
+        if place == base.manifest.settled:  # no other server has these rows
+            damage.on_damage(what)
+        if (row := base.table.get(name)) is not None and row.place != place:
+            return base.read_at(row.place)
+        damage.missing[name] = what
+        return damage.on_missing(name, what)
+
+    def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
+        """Take a block that is at hand as a good copy, if the stored one is damaged."""
+        base = self.base
+        row = base.table.get(name)
+        if row is not None and not base.files[row.file].is_sound(row.place):
+            self.damage.mend(name, data())
 
     def build_on(self, name: str, checkpoint: Checkpoint) -> None:
         """Make the checkpoint with that name the base, unless the base is a later one."""
@@ -76,7 +111,7 @@ class BlockDirectory:
     def begin(self) -> Draft:
         """Begin a checkpoint. Its base's files and its own are kept until ``end``."""
         with self._lock:
-            file = BlockWriter(self._disk, self._directory, self._next_number, self._on_damage)
+            file = BlockWriter(self._disk, self._directory, self._next_number, self._on_bad_block)
             self._next_number += 1
             draft = Draft(self.base, file)
             self._drafts.add(draft)

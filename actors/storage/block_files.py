@@ -8,7 +8,7 @@ blocks, each at a multiple of ``ALIGNMENT``. A table (``block_table.py``) says w
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import NoReturn, TypeAlias
+from typing import TypeAlias
 
 from rayft.actors.storage.disk import AppendFile, Disk
 from rayft.graph.storage.stored.blocks import block_name
@@ -19,7 +19,7 @@ __all__ = [
     "BlockWriter",
     "Files",
     "MappedBlock",
-    "OnDamage",
+    "OnBadBlock",
     "Place",
     "file_name",
     "file_number",
@@ -36,8 +36,9 @@ _PORTION_BYTES = 128 * 1024
 _SUFFIX = ".blocks"
 
 Place: TypeAlias = tuple[bytes, int, int, int]  # a block's name, file, offset and size
-# Is told what is damaged. It raises an error, or ends the process.
-OnDamage: TypeAlias = Callable[[str], NoReturn]
+# Is told of a damaged block: its place, what is wrong, and whether its mapped bytes were in use.
+# It returns a good copy, or raises an error.
+OnBadBlock: TypeAlias = Callable[[Place, str, bool], bytes]
 
 
 def padded(size: int) -> int:
@@ -62,13 +63,14 @@ class BlockFile:
     """
 
     def __init__(
-        self, disk: Disk, path: str, on_damage: OnDamage, *, is_verified: bool = False
+        self, disk: Disk, path: str, on_bad_block: OnBadBlock, *, is_verified: bool = False
     ) -> None:
         self._path = path
         self._file = disk.map(path)
-        self._on_damage = on_damage
+        self._on_bad_block = on_bad_block
         self._is_verified = is_verified
         self._verified: set[int] = set()  # offsets
+        self._viewed: set[int] = set()  # likewise
         self.size = len(self._file.view)
         self.is_left = False  # its blocks are moving to newer files
 
@@ -76,7 +78,10 @@ class BlockFile:
         """The mapped bytes of a block, which is verified at its first use."""
         _, _, offset, size = place
         if not self._is_verified and offset not in self._verified:
-            self.read(place)
+            data = self.read(place)
+            if offset not in self._verified:
+                return memoryview(data)  # a good copy from elsewhere
+        self._viewed.add(offset)
         return self._file.view[offset : offset + size]
 
     def read(self, place: Place) -> bytes:
@@ -85,21 +90,32 @@ class BlockFile:
         The bytes come from a system call and not from the mapping. So other threads run while the
         disk works, and a bad sector is an error instead of SIGBUS.
         """
-        data = _read_verified(self._file.read, place, self._path, self._on_damage)
-        self._verified.add(place[2])
-        return data
+        found, offset = _read_verified(self._file.read, place, self._path), place[2]
+        if isinstance(found, bytes):
+            self._verified.add(offset)
+            return found
+        self._is_verified = False
+        self._verified.discard(offset)
+        return self._on_bad_block(place, found, offset in self._viewed)
+
+    def is_sound(self, place: Place) -> bool:
+        """Whether a block has been found good, or is now. Damage is not reported."""
+        if self._is_verified or place[2] in self._verified:
+            return True
+        if is_good := isinstance(_read_verified(self._file.read, place, self._path), bytes):
+            self._verified.add(place[2])
+        return is_good
 
 
-def _read_verified(
-    read: Callable[[int, int], bytes], place: Place, path: str, on_damage: OnDamage
-) -> bytes:
+def _read_verified(read: Callable[[int, int], bytes], place: Place, path: str) -> bytes | str:
+    """The bytes of a block, or a text that says what is wrong with it."""
     name, _, offset, size = place
     try:
         data = read(offset, size)
     except OSError as error:
-        on_damage(f"{path} cannot be read at byte {offset} ({error.strerror})")
+        return f"{path} cannot be read at byte {offset} ({error.strerror})"
     if block_name(data) != name:
-        on_damage(f"the block at byte {offset} of {path} has a wrong checksum")
+        return f"the block at byte {offset} of {path} has a wrong checksum"
     return data
 
 
@@ -128,12 +144,12 @@ class BlockWriter:
 
     is_left = False
 
-    def __init__(self, disk: Disk, directory: str, number: int, on_damage: OnDamage) -> None:
+    def __init__(self, disk: Disk, directory: str, number: int, on_bad_block: OnBadBlock) -> None:
         self.number = number
         self.size = 0
         self._disk = disk
         self._path = f"{directory}/{file_name(number)}"
-        self._on_damage = on_damage
+        self._on_bad_block = on_bad_block
         self._file: AppendFile | None = None
         self._synced = 0
         self._unwritten = bytearray()
@@ -159,7 +175,10 @@ class BlockWriter:
 
     def view(self, place: Place) -> memoryview:
         """Read back a block that was added."""
-        return memoryview(_read_verified(self._read, place, self._path, self._on_damage))
+        found = _read_verified(self._read, place, self._path)
+        if isinstance(found, str):
+            found = self._on_bad_block(place, found, False)
+        return memoryview(found)
 
     def _read(self, offset: int, size: int) -> bytes:
         if (at := offset - (self.size - len(self._unwritten))) >= 0:
@@ -177,9 +196,15 @@ class BlockWriter:
         self._write()
         self._file.sync()
         self.close()
-        return {self.number: BlockFile(self._disk, self._path, self._on_damage, is_verified=True)}
+        return {
+            self.number: BlockFile(self._disk, self._path, self._on_bad_block, is_verified=True)
+        }
 
     def close(self) -> None:
         file, self._file = self._file, None
         if file is not None:
             file.close()
+
+    def unlink(self) -> None:
+        """Remove the file's name. What ``finish`` has opened stays readable."""
+        self._disk.remove(self._path)

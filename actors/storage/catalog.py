@@ -61,6 +61,12 @@ class Catalog:
         """The numbers of all graphs."""
         return chain.from_iterable(page.tops for page in self.graph_pages.values())
 
+    @property
+    def suspended(self) -> set[int]:
+        """The numbers of the databases whose stored graphs lack writes."""
+        pages = self.database_pages
+        return set(pages[0].contents.get("suspended", ())) if pages else set()
+
     def top_of(self, number: int) -> bytes | None:
         """The name of a graph's top block; None if no graph has that number."""
         page = self.graph_pages.get(number // _NUMBERS_PER_PAGE)

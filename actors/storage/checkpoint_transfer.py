@@ -9,20 +9,27 @@ settled rows, it knows the offset of each block. It skips the blocks that its ow
 has, and verifies the others as they arrive. The newest blocks come last, so a server that is a
 little behind skips once. It does not skip the blocks of its own files that are due to be merged,
 because a witness writes no checkpoints that could merge them.
+
+A block of which the sender has found no good copy travels as a *placeholder*, so that the other
+databases still reach a new server. A receiver that may hold the last good copy refuses that, and a
+checkpoint with a suspended database as well.
 """
 
 from __future__ import annotations
 
 import struct
 from collections import Counter, deque
+from collections.abc import Container
 from dataclasses import dataclass
 
 import numpy as np
 
+from rayft.actors.storage.block_directory import BlockDirectory
 from rayft.actors.storage.block_files import BlockWriter, Place, padded
 from rayft.actors.storage.block_table import BlockTable, Row, Settled
 from rayft.actors.storage.checkpoint import Checkpoint, Manifest
-from rayft.actors.storage.merging import blocks_to_move
+from rayft.actors.storage.damage import placeholder
+from rayft.actors.storage.merging import blocks_to_move, files_to_empty
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.stored.blocks import block_name
 
@@ -51,14 +58,16 @@ class Outgoing:
         self.size = sent_bytes(len(manifest_file), checkpoint.manifest)
         self._last = -1, b""  # the row and the bytes of the block in which the last read ended
 
-    def read(self, offset: int, size: int) -> bytes:
+    def read(self, offset: int, size: int, lost: Container[bytes] = ()) -> bytes:
         end = min(offset + size, self.size)
         parts = [self._head[offset:end]]
         offset += len(parts[0])
         while offset < end:
             row = int(np.searchsorted(self._ends, offset, side="right"))
             if self._last[0] != row:
-                self._last = row, self._checkpoint.read_at(self._rows.item(row)[:4])
+                name, _, _, length = place = self._rows.item(row)[:4]
+                read = self._checkpoint.read_at
+                self._last = row, placeholder(name, length) if name in lost else read(place)
             block = self._last[1]
             start = offset - (int(self._ends[row]) - len(block))
             parts.append(block[start : start + end - offset])
@@ -75,7 +84,7 @@ class _Lacking:
     end: int
 
 
-def _kept_places(rows: list[Row], base: Checkpoint) -> dict[bytes, Place]:
+def _kept_places(rows: list[Row], base: Checkpoint, blocks: BlockDirectory) -> dict[bytes, Place]:
     """The places in ``base`` of those blocks of ``rows`` that are to stay in their files."""
     kept = {own.name: own.place for row in rows if (own := base.table.get(row.name)) is not None}
     used = Counter[int]()
@@ -87,6 +96,9 @@ def _kept_places(rows: list[Row], base: Checkpoint) -> dict[bytes, Place]:
 
     lacking = sum(row.size for row in rows if row.name not in kept)
     sizes = {number: file.size for number, file in base.files.items()}
+    if blocks.frees_space:
+        emptied = files_to_empty(used, blocks.to_empty, blocks.room_bytes() - lacking)
+        return {name: place for name, place in kept.items() if place[1] not in emptied}
     for name, _, _, _ in blocks_to_move(used, sizes, places_in, lacking):
         del kept[name]
     return kept
@@ -96,8 +108,14 @@ class BlockReceiver:
     """Writes the blocks of ``manifest`` that ``base`` lacks. Its file ends at ``offset``."""
 
     def __init__(
-        self, manifest: Manifest, offset: int, base: Checkpoint, file: BlockWriter
+        self,
+        manifest: Manifest,
+        offset: int,
+        base: Checkpoint,
+        file: BlockWriter,
+        blocks: BlockDirectory,
     ) -> None:
+        self._blocks = blocks
         self._manifest = manifest
         self._base = base
         self._file = file
@@ -117,7 +135,7 @@ class BlockReceiver:
 
     def _list_blocks(self, settled: Settled) -> None:
         rows = [Row(*row) for row in self._manifest.table(settled).rows().tolist()]
-        kept, self._has_rows = _kept_places(rows, self._base), True
+        kept, self._has_rows = _kept_places(rows, self._base, self._blocks), True
         for row in rows:
             if (place := kept.get(row.name)) is None:
                 self._expect(row)
@@ -141,7 +159,7 @@ class BlockReceiver:
             if self.wanted < lacking.end:
                 return
             block, row = bytes(self._block), lacking.row
-            if block_name(block) != row.name:
+            if block_name(block) != row.name and not self._accepts_loss(row, block):
                 raise CorruptionError(f"the block at byte {lacking.start} has a wrong checksum")
             self._lacking.popleft()
             self._block.clear()
@@ -149,6 +167,14 @@ class BlockReceiver:
                 self._enter(row, self._file.add(row.name, block))
             else:
                 self._list_blocks(Settled(row.place, block))
+
+    def _accepts_loss(self, row: Row, block: bytes) -> bool:
+        """Whether a block is a placeholder that may be stored. It is then noted as damaged."""
+        damage = self._blocks.damage
+        if block != placeholder(row.name, row.size) or damage.may_have_last_copy():
+            return False
+        damage.missing[row.name] = "the server that sent it had no good copy"
+        return True
 
     def finish(self) -> Manifest:
         """Make the blocks durable, and return the manifest for this disk.
@@ -159,4 +185,7 @@ class BlockReceiver:
             raise CorruptionError("it ends too early")
         self._table.finish(self._file.add)
         files = {**self._base.files, **self._file.finish()}
-        return Manifest.of(self._manifest.top, self._table, files)
+        manifest, damage = Manifest.of(self._manifest.top, self._table, files), self._blocks.damage
+        if damage.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
+            raise CorruptionError("it lacks a database of which this server may have a good copy")
+        return manifest

@@ -15,8 +15,10 @@ from typing import Any
 
 from rayft.actors import limits
 from rayft.actors.errors import NoDiskRoom
+from rayft.actors.storage.block_directory import BlockDirectory
 from rayft.actors.storage.block_files import SYNC_BYTES, BlockWriter, MappedBlock, Place
 from rayft.actors.storage.block_table import Row
+from rayft.actors.storage.catalog import Catalog
 from rayft.actors.storage.checkpoint import (
     Checkpoint,
     Manifest,
@@ -24,12 +26,13 @@ from rayft.actors.storage.checkpoint import (
     StoredGraph,
     StoredGraphs,
 )
-from rayft.actors.storage.merging import blocks_to_move
+from rayft.actors.storage.damage import DamageError
+from rayft.actors.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
 from rayft.actors.storage.uploaded_blocks import UploadedBlocks
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Directory, Steps
+from rayft.graph.storage.stored.blocks import Directory, MendingSink, Steps
 from rayft.graph.storage.stored.roots import write_root
 
 __all__ = ["CheckpointWriter", "Written"]
@@ -55,7 +58,7 @@ class Written:
         }
 
 
-class CheckpointWriter:
+class CheckpointWriter(MendingSink):
     """Writes the checkpoint that follows ``base``. It is the graphs' ``Sink``.
 
     ``rest`` is called after each piece of work, and may sleep.
@@ -65,19 +68,21 @@ class CheckpointWriter:
         self,
         base: Checkpoint,
         file: BlockWriter,
-        free_bytes: Callable[[], int],
+        blocks: BlockDirectory,
         rest: Callable[[], None],
         root_version: int,
     ) -> None:
         self._root_version = root_version
         self._base = base
         self._file = file
-        self._free_bytes = free_bytes
+        self._blocks = blocks
         self._rest = rest
         self._table = base.table.copy()
         self._added: dict[bytes, Place] = {}
+        self._copied: set[bytes] = set()  # directories of other checkpoints
         self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
         self.taken_over: list[StoredGraph] = []  # that were given, and have the same top here
+        self.mended: dict[bytes, bytes] = {}  # good copies of damaged blocks, which are written
 
     def keep(self, name: bytes) -> bool:
         return name in self._added or self._base.table.get(name) is not None
@@ -86,10 +91,13 @@ class CheckpointWriter:
         if not self.keep(name):
             self._added[name] = self._add(name, data)
 
+    def offer(self, name: bytes, data: bytes) -> None:
+        self._blocks.offer(name, lambda: data)
+
     def _add(self, name: bytes, data: bytes) -> Place:
         if self._file.size + len(data) - self._looked_at >= SYNC_BYTES:
             self._looked_at = self._file.size
-            if self._free_bytes() - len(data) < limits.DISK_FREE_BYTES_MIN // 2:
+            if self._blocks.room_bytes() < len(data):
                 raise NoDiskRoom(self._file.size + len(data))
         return self._file.add(name, data)
 
@@ -105,14 +113,22 @@ class CheckpointWriter:
         Raises ``NoDiskRoom`` before the disk is full.
         """
         base, table = self._base, self._table
-        tops = {
-            number: None if root is None else self._top_of(root)
-            for number, root in self._changes(roots).items()
-        }
-        catalog = base.catalog.changed(tops, databases, self)
-        self._count(catalog.top, base.manifest.top)
+        catalog, tops = base.catalog, dict[int, bytes | None]()
+        if self._blocks.damage.missing:  # a damaged page of the catalog is written anew from memory
+            catalog, tops = Catalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
+        for number, root in self._changes(roots).items():
+            try:
+                tops[number] = None if root is None else self._top_of(root)
+            except DamageError as error:
+                error.graph = number
+                raise
+        catalog = catalog.changed(tops, databases, self)
+        if not self._count(catalog.top, base.manifest.top):
+            with suppress(CorruptionError):  # a live directory is damaged, too
+                self._count_anew(catalog.top)
+        mended = self._write_copies()
         new_bytes = self._file.size
-        moved = self._merge()
+        moved = mended + self._merge()
         moved_bytes = self._file.size - new_bytes
         table.finish(self._add, must_settle=table.settled.place in moved)
         files = {**base.files, **self._file.finish()}
@@ -137,11 +153,22 @@ class CheckpointWriter:
             return self._finish(root.write(self))
         if not isinstance(root, StoredGraph):
             return self._write_graph(opened(root))
-        row = self._base.table.get(root.top)
-        top = root.top if row is not None and row.as_directory else self._write_graph(root.open())
-        if top == root.top:
-            self.taken_over.append(root)
-        return top
+        self._copy_tree(root.top, root.checkpoint)
+        self.taken_over.append(root)
+        return root.top
+
+    def _copy_tree(self, top: bytes, source: Checkpoint) -> None:
+        """Copy the blocks that the base lacks from another checkpoint, without opening a graph."""
+        row = self._base.table.get(top)
+        if (row is not None and row.as_directory) or top in self._copied:
+            return
+        listed = Directory(source, top)
+        for name in listed.directories:
+            self._copy_tree(name, source)
+        for name in (*listed.leaves, top):
+            listed.block(name).keep(self)
+            self._rest()
+        self._copied.add(top)
 
     def _write_graph(self, root: Root) -> bytes:
         return self._finish(write_root(root, self, self._root_version))
@@ -155,11 +182,13 @@ class CheckpointWriter:
             top: bytes = end.value
             return top
 
-    def _count(self, top: bytes, old_top: bytes) -> None:
+    def _count(self, top: bytes, old_top: bytes) -> bool:
         """Count the references of the tree below ``top``, in place of those below ``old_top``.
 
-        The trees are visited level by level, so that what both list cancels out.
+        The trees are visited level by level, so that what both list cancels out. Returns False if
+        a directory that is no longer used is damaged, so that its blocks still count.
         """
+        is_exact = True
         directories, leaves = Counter([top]), Counter[bytes]()
         directories.subtract([old_top] if old_top else [])
         while directories:
@@ -174,16 +203,42 @@ class CheckpointWriter:
                     directories.update(listed.directories)
                     leaves.update(listed.leaves)
                 elif not row.as_directory + change:
-                    # Damage is reported. It keeps the blocks below it, and not the checkpoint.
-                    with suppress(CorruptionError):
+                    try:
                         listed = Directory(self, name)
                         directories.subtract(listed.directories)
                         leaves.subtract(listed.leaves)
+                    except CorruptionError:
+                        is_exact = False
                 self._rest()
         for name, change in leaves.items():
             if change:
                 row = self._row(name)
                 self._table.set(row._replace(as_leaf=row.as_leaf + change))
+        return is_exact
+
+    def _count_anew(self, top: bytes) -> None:
+        """Count all references, which reads every directory."""
+        directories, leaves, waiting = Counter([top]), Counter[bytes](), [top]
+        while waiting:
+            listed = Directory(self, waiting.pop())
+            waiting += dict.fromkeys(name for name in listed.directories if name not in directories)
+            directories.update(listed.directories)
+            leaves.update(listed.leaves)
+            self._rest()
+        for name, file, offset, size, *counts in self._table.rows().tolist():
+            if counts != [leaves[name], directories[name]]:
+                self._table.set(Row(name, file, offset, size, leaves[name], directories[name]))
+
+    def _write_copies(self) -> list[Place]:
+        """Write the good copies of damaged blocks, and return the damaged places."""
+        self.mended = self._blocks.damage.copies.copy()
+        rows = filter(None, map(self._table.get, self.mended))
+        damaged = [row for row in rows if row.file in self._base.files]
+        for row in damaged:
+            self._base.files[row.file].is_left = True
+            _, file, offset, _ = self._add(row.name, self.mended[row.name])
+            self._table.set(row._replace(file=file, offset=offset))
+        return [row.place for row in damaged]
 
     def _row(self, name: bytes) -> Row:
         """The row of a block as it is counted so far, which need not be live."""
@@ -208,8 +263,13 @@ class CheckpointWriter:
 
         used = {number: size for number, size in table.used.items() if number in files}
         sizes = {number: file.size for number, file in files.items()}
-        room = self._free_bytes() - limits.DISK_FREE_BYTES_MIN
-        moved = blocks_to_move(used, sizes, places_in, self._file.size, room)
+        room = self._blocks.room_bytes()
+        if self._blocks.frees_space:
+            emptied = files_to_empty(used, self._blocks.to_empty, room)
+            moved = [place for file in emptied for place in places_in(file)]
+        else:
+            room -= limits.DISK_FREE_BYTES_MIN // 2
+            moved = blocks_to_move(used, sizes, places_in, self._file.size, room)
         for place in moved:
             files[place[1]].is_left = True
             if place != settled:

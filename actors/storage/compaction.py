@@ -120,6 +120,12 @@ class Compaction:
         )
 
     @property
+    def is_overdue(self) -> bool:
+        """Whether the log has become too large for a snapshot to be put off."""
+        overhead = (self._index - self._snapshot_index) * ENTRY_OVERHEAD_BYTES
+        return self._bytes + overhead >= limits.LOG_REPLAYED_BYTES
+
+    @property
     def leaves_much(self) -> bool:
         """Whether the next start has enough to apply that a snapshot is due once writes end."""
         if self.incremental:
@@ -130,6 +136,10 @@ class Compaction:
     def halfway(self) -> int:
         """An index in the middle of the log behind the newest snapshot."""
         return (self._snapshot_index + self._index) // 2
+
+    @property
+    def snapshot_index(self) -> int:
+        return self._snapshot_index
 
     def lacks(self, index: int) -> bool:
         """Whether no snapshot covers the log up to ``index``."""
@@ -150,15 +160,18 @@ class Compaction:
             self._bytes, self.work_seconds = 0, 0.0
             self._runs.clear()
 
-    def keep_from(self, index: int, sending: int | None, archived: int = 0) -> int:
+    def keep_from(
+        self, index: int, sending: int | None, archived: int = 0, *, frees_space: bool = False
+    ) -> int:
         """The first entry to keep behind the snapshot of ``index``.
 
         ``sending`` is the index of an older snapshot that a follower is being sent, if any;
-        ``archived`` the last entry that an archive of the log has, if there is one.
+        ``archived`` the last entry that an archive of the log has, if there is one. A snapshot that
+        ``frees_space`` keeps nothing for followers that lag.
         """
         if self._threshold < 0:
             return 1
-        kept = max(self._threshold // KEPT_PART, 1)
+        kept = 0 if frees_space else max(self._threshold // KEPT_PART, 1)
         kept_bytes = min(limits.LOG_KEPT_BYTES_MAX, self.kept_bytes_max)
         first = max(index + 1 - kept, self._first_within(kept_bytes))
         if sending is not None:

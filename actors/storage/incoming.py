@@ -74,7 +74,7 @@ class Incoming:
             self._head = reader.head()
             manifest = Manifest.decode(b"".join(reader.stream()))
             self._draft = draft = self._blocks.begin()
-            self._receiver = BlockReceiver(manifest, end, draft.base, draft.file)
+            self._receiver = BlockReceiver(manifest, end, draft.base, draft.file, self._blocks)
         else:
             return
         beginning.clear()

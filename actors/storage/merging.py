@@ -18,13 +18,15 @@ from math import inf
 
 from rayft.actors.storage.block_files import Place, padded
 
-__all__ = ["blocks_to_move"]
+__all__ = ["blocks_to_move", "files_to_empty"]
 
 # A file is small if its live blocks have fewer bytes than this, or than a part of all live blocks.
 SMALL_BYTES = 16 * 2**20
 SMALL_PARTS = 64
 SMALL_FILES_MAX = 8
 LIVE_PART_MIN = 0.5
+# A checkpoint that frees space begins no further file after it has moved so much.
+EMPTIED_BYTES = 256 * 2**20
 
 
 def blocks_to_move(
@@ -55,6 +57,20 @@ def blocks_to_move(
         moved.append(place)
         left -= padded(place[3])
     return moved
+
+
+def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) -> list[int]:
+    """Those of the ``wanted`` files that one checkpoint empties, the cheapest first.
+
+    Only whole files are chosen, because to move a part of one would take space and free none.
+    """
+    chosen, moved = [], 0
+    for size, number in sorted((used[number], number) for number in wanted if number in used):
+        if moved + size > room or moved >= EMPTIED_BYTES:
+            break
+        chosen.append(number)
+        moved += size
+    return chosen
 
 
 def _small_files(small: list[int], used: Mapping[int, int]) -> list[int]:

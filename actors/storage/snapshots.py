@@ -29,10 +29,11 @@ from rayft.actors import formats, limits
 from rayft.actors.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRoom
 from rayft.actors.raft.membership import Membership
 from rayft.actors.storage.block_directory import BlockDirectory
-from rayft.actors.storage.block_files import SYNC_BYTES, OnDamage
+from rayft.actors.storage.block_files import SYNC_BYTES
 from rayft.actors.storage.checkpoint import Checkpoint, Manifest, SavedOf, StoredGraphs
 from rayft.actors.storage.checkpoint_transfer import Outgoing, sent_bytes
 from rayft.actors.storage.checkpoint_writer import CheckpointWriter, Written
+from rayft.actors.storage.damage import OnDamage
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.incoming import Incoming
 from rayft.actors.storage.roots import Roots, opened, root_version
@@ -150,6 +151,11 @@ class SnapshotStore:
         names = self.names()
         return names[-1] if names else None
 
+    def base(self) -> tuple[int, Checkpoint]:
+        """The log index and the blocks of the newest checkpoint that was opened or written."""
+        name, checkpoint = self.blocks.named_base()
+        return mark_of(name)[0] if name else 0, checkpoint
+
     def meta(self, name: str) -> SnapshotMeta:
         """The head of a snapshot's file. That of a checkpoint lacks the directory of databases."""
         return self._open(self._path(name))[0]
@@ -167,7 +173,11 @@ class SnapshotStore:
             name = self.newest()
             size = self.size(name) if name and self._checkpoint(name) is None else 0
         needed = max(size, self._lacking_bytes) * ROOM_PART
-        return self._disk.free_bytes() >= needed + limits.DISK_FREE_BYTES_MIN // 2
+        return self.blocks.room_bytes() >= needed
+
+    def forget_lack(self) -> None:
+        """Let the next checkpoint be tried, since it may be smaller than the one that failed."""
+        self._lacking_bytes = 0
 
     def write(
         self,
@@ -189,7 +199,7 @@ class SnapshotStore:
         draft = self.blocks.begin()
         try:
             version = root_version(meta.log_format)
-            writer = CheckpointWriter(draft.base, draft.file, self._disk.free_bytes, rest, version)
+            writer = CheckpointWriter(draft.base, draft.file, self.blocks, rest, version)
             written = writer.write(roots, meta.databases, saved)
             name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
         except (NoDiskRoom, CorruptionError) as error:
@@ -201,6 +211,9 @@ class SnapshotStore:
         with self._lock:
             self._checkpoints[name] = written.checkpoint
         self.blocks.build_on(name, written.checkpoint)
+        if self.blocks.base is written.checkpoint:
+            for mended in writer.mended:
+                del self.blocks.damage.copies[mended]
         for graph in writer.taken_over:
             graph.checkpoint = written.checkpoint
         self.blocks.end(draft)
@@ -308,7 +321,7 @@ class SnapshotStore:
                 outgoing = self._outgoing[name] = Outgoing(self._verified_file(name), checkpoint)
         if outgoing is None:
             return self._disk.read(self._path(name), offset, size)
-        return outgoing.read(offset, size)
+        return outgoing.read(offset, size, self.blocks.damage.lost)
 
     def _verified_file(self, name: str) -> bytes:
         data = self._disk.read(self._path(name))

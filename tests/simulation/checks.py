@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Sequence
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -28,6 +29,7 @@ from rayft.actors.raft.messages import (
 from rayft.actors.raft.quorum import majority
 from rayft.actors.raft.ready import HardState, Role, SnapshotMark
 from rayft.actors.rpc.peer_messages import FreshnessTold
+from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.roots import opened
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
@@ -412,6 +414,10 @@ class Checks:
         """Equal states at equal applied index."""
         if process.assembly.is_witness or process.assembly.case is not None:
             return  # it has no graph, or none until it gets another server's
+        with _unless_damaged(process):
+            self._compare(process)
+
+    def _compare(self, process: Process) -> None:
         replica = process.assembly.replica
         databases, leads = replica.databases, bool(replica.leading_term)
         bases = [database.base for database in databases if database.base is not None]
@@ -436,9 +442,10 @@ class Checks:
         if process.assembly.is_witness:
             return
         for database in process.assembly.replica.databases:
-            found = check_integrity(_committed(database, leads=True), singles_max=SINGLES_MAX)
-            if not found.valid:
-                fail("Graph integrity", f"server {process.host.id}: {found.findings}")
+            with _unless_damaged(process):
+                found = check_integrity(_committed(database, leads=True), singles_max=SINGLES_MAX)
+                if not found.valid:
+                    fail("Graph integrity", f"server {process.host.id}: {found.findings}")
 
     # ----------------------------------------------------------------- reads
 
@@ -454,3 +461,8 @@ class Checks:
                 f"server {process.host.id} reads at {index}, but {floor} was committed before it "
                 "was asked",
             )
+
+
+def _unless_damaged(process: Process) -> AbstractContextManager[None]:
+    """Ends a check that comes upon a flipped bit, which the server then repairs."""
+    return suppress(DamageError) if process.host.damage else nullcontext()

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import hashlib
 import struct
+from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable, Generator, Hashable, Iterator
 from typing import Any, Protocol, TypeVar
@@ -27,6 +28,7 @@ __all__ = [
     "Directory",
     "Extent",
     "Listing",
+    "MendingSink",
     "Shared",
     "Sink",
     "Source",
@@ -57,6 +59,14 @@ class Sink(Protocol):
         """Store a block, which is used by the root."""
 
 
+class MendingSink(ABC):
+    """A sink whose stored blocks may be damaged, so that it has a use for their bytes."""
+
+    @abstractmethod
+    def offer(self, name: bytes, data: bytes) -> None:
+        """Replace a block that is kept, if the stored one is damaged."""
+
+
 class Extent(Protocol):
     """The place of a block. The block can be read for as long as this object lives."""
 
@@ -85,6 +95,8 @@ def put(sink: Sink, data: bytes) -> bytes:
     name = block_name(data)
     if not sink.keep(name):
         sink.put(name, data)
+    elif isinstance(sink, MendingSink):
+        sink.offer(name, data)
     return name
 
 

@@ -31,6 +31,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.codegen.policy import Generated
+from tests.life.disks import damaged_places
 from tests.make_request import Autocommit
 
 MIB = 2**20
@@ -402,24 +403,19 @@ def test_readers_show_no_write_that_a_failover_has_undone() -> None:
     assert cluster.readers(old) == [reader]
 
 
-def test_damage_that_a_reader_finds_puts_its_server_in_quarantine_without_readers() -> None:
+def test_damage_that_a_reader_finds_is_repaired_by_its_server() -> None:
     cluster, leader = filled(3)
     server = next(one for one in cluster.servers.values() if one is not leader)
     cluster.checkpoint(server)
     for path, data in server.disk.files.items():
         if path.endswith(".blocks"):
             server.disk.overwrite(path, data.replace(b"needle 7", b"noodle 7", 1))
-    cluster.pass_time(0.2)
+    server.start()
+    cluster.pass_time(1.0)
     query = "MATCH (n:N {i: 7}) RETURN n.text"
     identity = cluster.send(server, Autocommit, query, **LINEARIZABLE)
-    assert cluster.pass_time(1.0, lambda: not server.alive) and identity not in server.replies
-    server.cut = True
-    server.start()
-    cluster.pass_time(0.5)
-    assert not server.machine.has_graph and not cluster.readers(server)
-    server.cut = False
-    assert cluster.pass_time(20.0, lambda: not server.alive)
-    server.start()
+    assert cluster.answer(identity).status in (Status.DONE, Status.NOT_LEADER)
+    assert cluster.pass_time(3.0, lambda: not damaged_places(server)) and server.alive
     cluster.pass_time(1.0)
     assert in_reader(cluster, server, query, **LINEARIZABLE) == [["needle 7"]]
 

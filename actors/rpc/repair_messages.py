@@ -1,0 +1,64 @@
+"""The notes by which servers repair each other's files (``server/repair/``), from format 5 on."""
+
+from __future__ import annotations
+
+from typing import Annotated, TypeAlias
+
+from msgspec import Meta, Struct
+
+__all__ = [
+    "BlocksFound",
+    "BlocksWanted",
+    "CheckpointOffered",
+    "CheckpointWanted",
+    "DamageReport",
+    "RepairNote",
+]
+
+
+class _Note(Struct, array_like=True, frozen=True):
+    """Fields travel by position: append new ones, with defaults."""
+
+
+class BlocksWanted(_Note, tag=1, frozen=True):
+    """A request for blocks. The sender has the first ``offset`` bytes of the first one."""
+
+    question: int
+    names: list[bytes]
+    offset: Annotated[int, Meta(ge=0)]
+
+
+class BlocksFound(_Note, tag=2, frozen=True):
+    """The first of the wanted blocks, in order; None where the sender has no good copy."""
+
+    question: int
+    blocks: list[bytes | None]
+    is_cut: bool  # the last block goes on
+
+
+class CheckpointWanted(_Note, tag=3, frozen=True):
+    """A request for a checkpoint with these databases, of log index ``at_least`` or later."""
+
+    question: int
+    databases: list[int]
+    at_least: int
+
+
+class CheckpointOffered(_Note, tag=4, frozen=True):
+    """The wanted databases that the sender has whole. ``top`` is empty until they are written."""
+
+    question: int
+    databases: list[int]
+    index: int = 0
+    top: bytes = b""
+
+
+class DamageReport(_Note, tag=5, frozen=True):
+    """A note to the leader that describes the sender's damage; empty once that is repaired."""
+
+    text: str
+
+
+RepairNote: TypeAlias = (
+    BlocksWanted | BlocksFound | CheckpointWanted | CheckpointOffered | DamageReport
+)

@@ -1,0 +1,1 @@
+"""Keeps a server's files sound and small while it serves: repair, free space, and erasure."""

@@ -1,0 +1,63 @@
+"""What happens to the disks of servers in one process: bits flip, and space runs out."""
+
+from __future__ import annotations
+
+from random import Random
+
+from little_cluster import Server
+
+from rayft.actors.server.repair.owners import owner_of
+from rayft.actors.storage.block_files import Place, file_name
+from rayft.graph.storage.stored.blocks import block_name, blocks_of
+
+
+def places_of(server: Server, database: str, *, whole: bool = True) -> list[Place]:
+    """The blocks of a server's newest checkpoint that no other database uses, the top one first.
+
+    With ``whole``, those of the database's branches and past count, too.
+    """
+    checkpoint, databases = server.assembly.snapshots.blocks.base, server.machine.replica.databases
+    record = databases.named(database).record
+    family = {record.number, *(one.number for one in databases.directory.branches_of(record))}
+    own, foreign = {}, set()
+    for number in checkpoint.catalog.numbers():
+        names = blocks_of(checkpoint.catalog.top_of(number), checkpoint)
+        if owner_of(number) not in family:
+            foreign.update(names)
+        elif whole or number == record.number:
+            own.update(dict.fromkeys(names))
+    return [checkpoint.table.get(name).place for name in own if name not in foreign]
+
+
+def flip(server: Server, place: Place, rng: Random) -> None:
+    """Flip one bit of a block. The server must be down."""
+    _, file, offset, size = place
+    path = f"snapshots/{file_name(file)}"
+    data = bytearray(server.disk.files[path])
+    data[offset + rng.randrange(size)] ^= 1 << rng.randrange(8)
+    server.disk.overwrite(path, bytes(data))
+
+
+def damaged_places(server: Server) -> list[Place]:
+    """The live blocks whose bytes on the disk are wrong, found without the server's help."""
+    rows, files = server.assembly.snapshots.blocks.base.table.rows().tolist(), server.disk.files
+    return [
+        (name, file, at, size)
+        for name, file, at, size, *_ in rows
+        if block_name(files[f"snapshots/{file_name(file)}"][at : at + size]) != name
+    ]
+
+
+def scrub(server: Server) -> None:
+    """Let the daily verification of all blocks be due."""
+    server.assembly._scrubber._due_at = 0.0
+
+
+def leave_free(server: Server, free_bytes: int) -> None:
+    """Shrink a disk until so much is free. That follows the sizes of its files from now on."""
+
+    def used() -> int:
+        return sum(map(len, server.disk.files.values()))
+
+    capacity = used() + free_bytes
+    server.disk.free_bytes = lambda: capacity - used()

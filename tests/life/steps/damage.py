@@ -1,0 +1,90 @@
+"""Damaged blocks, with and without a good copy."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+import pytest
+from neo4j.exceptions import DatabaseError, TransientError
+
+from rayft.actors.cli.backup_commands import backup, restore
+from tests.life.disks import damaged_places, flip, places_of, scrub
+from tests.life.life import Life, require, step
+from tests.life.steps.data import create_in
+from tests.life.steps.servers import start_all
+
+
+def _restart_with_flips(life: Life, victims: dict[int, str], *, in_top: bool = False) -> None:
+    """Stop all servers, flip a bit in the database that ``victims`` names for each, and start."""
+    site = life.site
+    site.settle()
+    for server in site.running:
+        site.kill(server)
+    for server in site.servers:
+        if places := places_of(server, victims[server.id], whole=not in_top):
+            place = places[0] if in_top else places[int(life.rng.random() * len(places))]
+            life.story.append(f"    server {server.id}: {victims[server.id]} {place[1:]}")
+            flip(server, place, life.rng)
+    start_all(life)
+
+
+def _await_repair(life: Life) -> None:
+    site = life.site
+
+    def is_repaired() -> bool:
+        return not any(damaged_places(one) or one.machine.damage for one in site.servers)
+
+    for server in site.servers:
+        scrub(server)
+    site.until(lambda: site.do(is_repaired), "the repair of all files")
+
+
+@step(2)
+def damage_all_servers(life: Life) -> None:
+    """Each server loses a block, and each database stays whole on one of them at least."""
+    site, names = life.site, list(life.model.databases)
+    require(len(site.running) == 3 and len(names) > 1)
+    life.rng.shuffle(names)
+    victims = dict(zip(site.running, 2 * names, strict=False))
+    for server, name in victims.items():  # so that the checkpoints are of different moments
+        if life.rng.random() < 0.7:
+            site.checkpoint(server)
+            create_in(life, name)
+    _restart_with_flips(life, victims)
+    for server, name in victims.items():
+        with suppress(TransientError):
+            assert site.graph(name, server=server) == life.model.databases[name].graph
+    _await_repair(life)
+
+
+@step(1)
+def lose_database_and_restore(life: Life) -> None:
+    """No server has a good copy. Only that database is down, until its backup is restored."""
+    site, databases = life.site, life.model.databases
+    require(len(site.running) == len(site.servers))
+    name = life.choose(name for name, one in databases.items() if not one.branches)
+    create_in(life, name)
+    site.checkpoint(*site.running)
+    if life.rng.random() < 0.6:
+        create_in(life, name)  # a logged write that needs the block
+    site.settle()
+    file = str(life.folder / f"lost{next(life.numbers)}.backup")
+    arguments = [file, "--database", name, "-a", site.address()]
+    assert backup(arguments) == 0
+    _restart_with_flips(life, dict.fromkeys(site.running, name), in_top=True)
+    for server in site.servers:
+        scrub(server)
+
+    def is_named() -> bool:
+        said = [text for text in site.status().problems if f"'{name}'" in text and "backup" in text]
+        return len(said) >= len(site.servers)
+
+    site.until(is_named, "a status that names the database and the remedy")
+    with pytest.raises(DatabaseError, match="Restore a backup"):
+        site.graph(name)
+    for other in [other for other in databases if other != name]:
+        create_in(life, other)
+        assert site.graph(other) == databases[other].graph
+    assert restore([*arguments, "--replace"]) == 0
+    databases[name].past.clear()
+    _await_repair(life)
