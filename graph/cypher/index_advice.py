@@ -48,7 +48,7 @@ class AdvisedIndex(NamedTuple):
     kind: str
 
     def exists(self, root: Root) -> bool:
-        indexes = root.indexes()
+        indexes = root.indexes_on(self.entity, self.label)
         wanted = (self.entity, self.label, (self.key,), self.kind == TEXT)
         return any((i.entity, i.label, i.properties, i.kind == TEXT) == wanted for i in indexes)
 

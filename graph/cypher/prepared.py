@@ -25,7 +25,7 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.planner.planner import plan_query
-from rayft.graph.cypher.planner.statistics import graph_magnitude, schema_key, statistics_of
+from rayft.graph.cypher.planner.statistics import graph_magnitude, statistics_of
 from rayft.graph.cypher.procedures.procedures import Procedures
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.rules.shareable_plans import batchable
@@ -125,7 +125,7 @@ class Shape:
         latest = plans.latest
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2]
-        epoch = (magnitude, schema_key(root))
+        epoch = (magnitude, root.schema.key)
         found = plans.executables.get(epoch)
         if found is None:
             found = self._plan(root)

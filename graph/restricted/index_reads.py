@@ -50,6 +50,12 @@ class RestrictedIndexReads(RestrictedReads):
     def constraints(self) -> list[ConstraintInfo]:
         return [*filter(self._visible.rules.lists, self._root.constraints())]
 
+    def indexes_on(self, entity: str, label: str) -> Sequence[IndexInfo]:
+        return [*filter(self._visible.rules.lists, self._root.indexes_on(entity, label))]
+
+    def constraints_on(self, entity: str, label: str) -> list[ConstraintInfo]:
+        return [*filter(self._visible.rules.lists, self._root.constraints_on(entity, label))]
+
     def find_index(
         self, label: str, keys: tuple[str, ...], kind: str = RANGE, entity: str = NODE
     ) -> IndexInfo | None:

@@ -31,6 +31,8 @@ _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # A scan looks at no fewer ids at a time, because most of them may be hidden.
 _PAGE_ROWS_MIN = 256
 _PAGE_ROWS_MAX = 65_536
+# Up to so many types are each looked for by a scan that ends early. More are counted in one scan.
+_SCANNED_TYPES_MAX = 16
 # Relationships, visible or not, that an expansion holds at a time, unless one node has more.
 _EXPAND_ROWS_MAX = 262_144
 
@@ -59,7 +61,7 @@ class RestrictedReads(CheckedWrites):
 
     @property
     def relationship_count(self) -> int:
-        return sum([count for count, _ in self._type_counts().values()])
+        return self._type_counts(None)[0]
 
     def label_count(self, label: str) -> int:
         if self._visible.hides_nodes():
@@ -67,10 +69,10 @@ class RestrictedReads(CheckedWrites):
         return self._root.label_count(label)
 
     def type_count(self, type: str) -> int:
-        return self._type_counts().get(type, (0, 0))[0]
+        return self._type_counts(type)[0]
 
-    def end_count(self, type: str) -> int:
-        return self._type_counts().get(type, (0, 0))[1]
+    def end_count(self, type: str | None) -> int:
+        return self._type_counts(type)[1]
 
     def value_count(self, key: str) -> int:
         if not self._visible.hides_nodes() and self._visible.rules.key(key, True) is None:
@@ -87,7 +89,10 @@ class RestrictedReads(CheckedWrites):
         return [label for label, scan in scans.items() if any(map(len, pages(scan)))]
 
     def types(self) -> list[str]:
-        scans = {name: partial(self.scan_relationships, name) for name in self._root.types()}
+        names = self._root.types()
+        if len(names) > _SCANNED_TYPES_MAX:
+            return [*filter(self.type_count, names)]
+        scans = {name: partial(self.scan_relationships, name) for name in names}
         return [name for name, scan in scans.items() if any(map(len, pages(scan)))]
 
     def keys(self) -> list[str]:
@@ -105,27 +110,35 @@ class RestrictedReads(CheckedWrites):
         count: int = self._counts["nodes", label]
         return count
 
-    def _type_counts(self) -> dict[str, tuple[int, int]]:
-        """For each type, how many relationships are visible, and how many ends they have."""
-        if "types" not in self._counts:
-            self._counts["types"] = self._count_types()
-        counts: dict[str, tuple[int, int]] = self._counts["types"]
-        return counts
-
-    def _count_types(self) -> dict[str, tuple[int, int]]:
+    def _type_counts(self, type: str | None) -> tuple[int, int]:
+        """How many relationships (of a type) are visible, and how many ends they have."""
         root, visible = self._root, self._visible
-        names = root.type_names.names
-        if not visible.hides_nodes() and not visible.has_own_relationships():
-            allowed = visible.types(names) or ()
-            return {name: (root.type_count(name), root.end_count(name)) for name in allowed}
+        if visible.hides_nodes() or visible.has_own_relationships():
+            if "types" not in self._counts:
+                self._counts["types"] = self._count_types()
+            if type is None:
+                count, ends = self._counts["types"].sum(axis=0).tolist()
+            else:
+                number = root.type_id(type)
+                count, ends = (0, 0) if number is None else self._counts["types"][number].tolist()
+            return count, ends
+        shown = visible.types(None if type is None else (type,))
+        names = visible.rules.relationships.denied if shown is None else shown
+        count, ends = sum(map(root.type_count, names)), sum(map(root.end_count, names))
+        if shown is None:
+            return root.relationship_count - count, root.end_count(None) - ends
+        return count, ends
+
+    def _count_types(self) -> IntArray:
+        """Scan for ``_type_counts``: a row for each type."""
+        root, names = self._root, self._root.type_names
         counts, loops = np.zeros((2, len(names)), dtype=np.int64)
         for ids in pages(partial(self.scan_relationships, None)):
             numbers = root.relationship_types(ids)
             counts += np.bincount(numbers, minlength=len(names))
             is_loop = np.equal(*root.relationship_ends(ids))
             loops += np.bincount(numbers[is_loop], minlength=len(names))
-        pairs = zip(counts.tolist(), (2 * counts - loops).tolist(), strict=True)
-        return dict(zip(names, pairs, strict=True))
+        return np.stack((counts, 2 * counts - loops), axis=1)
 
     # ----------------------------------------------------------------- scans and membership
 
@@ -307,8 +320,9 @@ class RestrictedReads(CheckedWrites):
 
     def degree(self, ids: IntArray, direction: str, types: Types = None) -> IntArray:
         visible = self._visible
-        if not visible.hides_nodes() and not visible.has_own_relationships():
-            return self._root.degree(ids, direction, visible.types(types))
+        types = visible.types(types)
+        if not visible.hides_nodes() and not visible.hides_among(types):
+            return self._root.degree(ids, direction, types)
         degrees = np.zeros(len(ids), dtype=np.int64)
         for rows, _, _ in self._edges(ids, direction, types):
             degrees += np.bincount(rows, minlength=len(ids))
@@ -331,7 +345,7 @@ class RestrictedReads(CheckedWrites):
             rows, relationships, neighbours = root.expand(ids[start:stop], direction, types)
             if start:
                 rows = rows + start
-            if visible.has_own_relationships():
+            if visible.hides_among(types):
                 mask = visible.relationships(relationships)
             elif not hides_nodes or (mask := visible.nodes(neighbours)).all():
                 yield rows, relationships, neighbours

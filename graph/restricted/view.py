@@ -105,14 +105,16 @@ class RestrictedRoot(RestrictedIndexReads):
         return lambda node: has_label(node) and visible(node)
 
     def expander(self, direction: str, types: Types) -> Expander:
-        stored = self._root.expander(direction, self._visible.types(types))
-        return partial(self._incident, stored, self._visible.node_test())
+        visible = self._visible
+        types = visible.types(types)
+        stored = self._root.expander(direction, types)
+        return partial(self._incident, stored, types, visible.node_test())
 
-    def _incident(self, stored: Expander, visible: Test, node: int) -> Incident:
+    def _incident(self, stored: Expander, types: Types, visible: Test, node: int) -> Incident:
         if not visible(node):
             return (), ()
         relationships, neighbours = stored(node)
-        if self._visible.has_own_relationships():
+        if self._visible.hides_among(types):
             mask = self._visible.relationships(np.array(relationships, dtype=np.int64))
         elif len(neighbours) > _FEW_NEIGHBOURS:
             mask = self._visible.nodes(np.array(neighbours, dtype=np.int64))
@@ -152,9 +154,10 @@ class RestrictedRoot(RestrictedIndexReads):
 
     def node_degree(self, node: int, direction: str, types: Types) -> int:
         visible = self._visible
-        if visible.hides_nodes() or visible.has_own_relationships():
+        types = visible.types(types)
+        if visible.hides_nodes() or visible.hides_among(types):
             return len(self.expander(direction, types)(node)[0])
-        return self._root.node_degree(node, direction, visible.types(types))
+        return self._root.node_degree(node, direction, types)
 
     def each_node(self, label: str | None) -> Iterator[int]:
         """Like ``Root.each_node``, for generated code. Raises ``NeedsRootError`` if it is slow."""

@@ -10,7 +10,7 @@ does not exist may be called visible, since the root says nothing about it anywa
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 
 import numpy as np
@@ -33,6 +33,8 @@ Test = Callable[[int], bool]
 _TESTED_LABELS_MAX = 4
 # Up to so many ids are judged one by one, which is faster than NumPy's calls.
 _FEW_IDS = 6
+# In a graph with more types, an expansion reads all relationships and leaves out the denied ones.
+_LISTED_TYPES_MAX = 64
 
 
 class Visibility:
@@ -117,12 +119,21 @@ class Visibility:
         return (False, None) in self._own
 
     def types(self, types: tuple[str, ...] | None) -> tuple[str, ...] | None:
-        """Those of ``types`` of which a relationship may be visible. None stands for all."""
+        """Narrow ``types`` to those that may be visible, if they are few. None stands for all."""
         rule = self.rules.relationships
         if rule.allows_all or (False, None) in self._own:
             return types
-        names = self.root.type_names.names if types is None else types
+        names: Iterable[str] | None = rule.granted if types is None else types
+        if names is None:
+            if len(self.root.type_names) > _LISTED_TYPES_MAX:
+                return None
+            names = self.root.type_names.names
         return tuple([name for name in names if rule.allows((name,))])
+
+    def hides_among(self, types: tuple[str, ...] | None) -> bool:
+        """Whether a relationship that has one of what ``types`` gave may be hidden by its type."""
+        unlisted = types is None and not self.rules.relationships.allows_all
+        return unlisted or self.has_own_relationships()
 
     # ----------------------------------------------------------------- many ids
 
@@ -131,8 +142,11 @@ class Visibility:
         if rule.allows_all or rule.allows_none:
             return np.full(len(ids), rule.allows_all)
         if not of_nodes:
-            allowed = [rule.allows((name,)) for name in self.root.type_names.names]
-            return np.array([*allowed, False])[self.root.relationship_types(ids)]
+            known = self.root.type_names.ids
+            allowed = np.full(len(known) + 1, rule.granted is None)
+            allowed[[known.get(name, -1) for name in rule.granted or ()]] = True
+            allowed[[-1, *[known.get(name, -1) for name in rule.denied]]] = False  # -1: no type
+            return allowed[self.root.relationship_types(ids)]
         if len(ids) <= _FEW_IDS:
             return np.array([*map(self._label_test(rule), ids.tolist())], dtype=np.bool_)
         mask = ~self._has_any(ids, rule.denied)

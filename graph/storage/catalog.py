@@ -2,27 +2,67 @@
 
 A name gets the next number when a write set first uses it and keeps it for ever, so the numbers
 are the same on every server. A ``Names`` is immutable: a new name makes a new object, and roots
-that share the old one are not disturbed.
+that share the old one are not disturbed. Of many names, the new object copies only the latest.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, MutableMapping, Sequence
+from itertools import chain
+from typing import Any
 
 from rayft.graph.errors import LimitError
 from rayft.graph.limits import CATALOG_NAMES_MAX
+from rayft.graph.storage.layered import COPIED_MAX, Layered, forked
 
 __all__ = ["Names"]
+
+
+class _Appended(Sequence[str]):
+    """The names of a shared tuple, and a few more."""
+
+    __slots__ = ("latest", "shared")
+
+    def __init__(self, shared: tuple[str, ...], latest: tuple[str, ...]) -> None:
+        self.shared, self.latest = shared, latest
+
+    def __len__(self) -> int:
+        return len(self.shared) + len(self.latest)
+
+    def __iter__(self) -> Iterator[str]:
+        return chain(self.shared, self.latest)
+
+    def __getitem__(self, number: Any) -> Any:
+        if type(number) is slice or number < 0:
+            return (self.shared + self.latest)[number]
+        place = number - len(self.shared)
+        return self.shared[number] if place < 0 else self.latest[place]
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Sequence) and tuple(self) == tuple(other)
+
+    def __hash__(self) -> int:
+        return hash(tuple(self))
+
+
+def _appended(names: Sequence[str], added: list[str]) -> Sequence[str]:
+    shared, latest = (
+        (names.shared, names.latest) if type(names) is _Appended else (tuple(names), ())
+    )
+    latest += tuple(added)
+    return _Appended(shared, latest) if len(shared) > COPIED_MAX > len(latest) else shared + latest
 
 
 class Names:
     """An immutable, ordered set of names."""
 
-    __slots__ = ("ids", "names")
+    __slots__ = ("__weakref__", "ids", "names")
 
     def __init__(self, names: Iterable[str] = ()) -> None:
-        self.names = tuple(names)
-        self.ids = {name: number for number, name in enumerate(self.names)}
+        self.names: Sequence[str] = tuple(names)
+        self.ids: MutableMapping[str, int] = {
+            name: number for number, name in enumerate(self.names)
+        }
 
     def __len__(self) -> int:
         return len(self.names)
@@ -41,4 +81,13 @@ class Names:
                 f"keys of one sort (new: {added[0]!r}); keep varying data in property values",
                 code="Neo.ClientError.General.LimitReached",
             )
-        return Names((*self.names, *added))
+        grown = Names()
+        grown.names, grown.ids = _appended(self.names, added), forked(self.ids)
+        for number, name in enumerate(added, len(self.names)):
+            grown.ids[name] = number
+        return grown
+
+    def flatten(self) -> None:
+        """Copy the names into a plain tuple and dictionary, which are faster to read."""
+        if isinstance(ids := self.ids, Layered):
+            self.names, self.ids = tuple(self.names), ids.folded()

@@ -15,6 +15,7 @@ same transactions in the same order, decides alike.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import repeat
 from typing import Any
 
 import numpy as np
@@ -28,23 +29,48 @@ from rayft.graph.storage.index.upkeep import created_keys
 from rayft.graph.storage.keys import Key
 from rayft.graph.storage.layers import SLICE_KEYS
 from rayft.graph.storage.property_types import first_of_other_type, shown_value, type_of
-from rayft.graph.storage.schema import NODE, TYPE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import (
+    AddLabel,
     CreateNodes,
     CreateRelationships,
     DeleteNodes,
     DeleteRelationships,
+    SetNodeProperty,
+    SetRelationshipProperty,
     WriteSet,
 )
 from rayft.graph.storage.writes.outcome import outcome
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["check_required", "check_unique", "check_values"]
+__all__ = ["check_required", "check_unique", "check_values", "unique_indexes"]
 
 _SCAN_ROWS = 16_384
 
 
+def _touched(root: IndexReads, write_set: WriteSet) -> Iterator[tuple[str, str]]:
+    """Yield the labels and types whose constraints a write set may break, each after its entity."""
+    guarded = root.schema.guarded
+    for op in write_set.operations:
+        if isinstance(op, CreateNodes):
+            yield from zip(repeat(NODE), op.labels)
+        elif isinstance(op, CreateRelationships):
+            yield RELATIONSHIP, op.type
+        elif isinstance(op, AddLabel):
+            yield NODE, op.label
+        elif isinstance(op, SetNodeProperty) and op.key in guarded.keys:
+            yield from zip(repeat(NODE), root.names_of(NODE, op.ids))
+        elif isinstance(op, SetRelationshipProperty) and op.key in guarded.relationship_keys:
+            yield from zip(repeat(RELATIONSHIP), root.names_of(RELATIONSHIP, op.ids))
+
+
 # uniqueness
+
+
+def unique_indexes(root: IndexReads, write_set: WriteSet) -> list[Index]:
+    """At least those indexes of constraints in which a write set claims a key."""
+    rules = root.schema.rules_for(_touched(root, write_set))
+    return [root.schema.indexes[rule.name] for rule in rules if rule.indexed]
 
 
 def check_unique(root: IndexReads, write_set: WriteSet, changed: set[str]) -> None:
@@ -52,7 +78,7 @@ def check_unique(root: IndexReads, write_set: WriteSet, changed: set[str]) -> No
 
     ``changed`` has "node" or "relationship" if the write set does more than create such entities.
     """
-    for index in root.schema.unique:
+    for index in unique_indexes(root, write_set):
         if index.info.entity in changed:
             _check_outcome(root, index, write_set)
         else:
@@ -157,7 +183,11 @@ def check_required(root: IndexReads, write_set: WriteSet) -> None:
 
     The root may have the write set already.
     """
-    for rule in root.schema.required:
+    if not root.schema.has_required:
+        return
+    for rule in root.schema.rules_for(_touched(root, write_set)):
+        if rule.kind == UNIQUE:
+            continue
         if all(isinstance(op, (CreateNodes, CreateRelationships)) for op in write_set.operations):
             for op in _creations(write_set, rule):
                 columns = [op.properties.get(name) for name in rule.properties]

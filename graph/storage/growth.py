@@ -8,13 +8,14 @@ estimate takes microseconds.
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.chunked import CHUNK_IDS, pieces
 from rayft.graph.storage.columns import OBJECT, STRING
 from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.schema import (
     EXISTS,
@@ -22,6 +23,7 @@ from rayft.graph.storage.schema import (
     LABEL,
     LOOKUP,
     NODE,
+    RELATIONSHIP,
     TYPE,
     VECTOR,
     ConstraintSpec,
@@ -64,11 +66,11 @@ _WORD_BYTES, _POSTING_BYTES, _TERM_BYTES = 16, 8, 120
 _SAMPLE_ROWS = 256
 
 
-def growth_bytes(root: RootState, write_set: WriteSet) -> int:
+def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     """Bytes that ``root`` and the log grow by; 0 if and only if the write set adds nothing."""
     size = sum([_step_bytes(root, step) for step in write_set.steps])
-    for index in root.schema.shared:
-        size += sum([_upkeep_bytes(index, step) for step in write_set.steps])
+    for step in write_set.steps if root.schema.shared else ():
+        size += sum([_upkeep_bytes(one, step) for one in _indexes(root, step) if not one.ordered])
     for change in write_set.projections:
         size += 2 * change.size_bytes
     return size
@@ -84,7 +86,7 @@ def data_bytes(root: RootState) -> int:
         heap, in_heap = column.heap, column.counts[STRING] + column.counts[OBJECT]
         size += _STORED_CELL_BYTES * column.count
         size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
-    size += sum([index.memory_bytes for index in root.schema.indexes.values()])
+    size += sum([index.memory_bytes for index in root.schema.shared])
     size += sum([segment.size for segment in root.changes.segments])
     return size + root.projections.size_bytes
 
@@ -130,6 +132,25 @@ def _step_bytes(root: RootState, step: Step) -> int:
         case CreateIndex() | CreateConstraint():
             return _index_bytes(root, step.spec)
     return 0
+
+
+def _indexes(root: IndexReads, step: Step) -> Sequence[Index]:
+    """The indexes that a step may add to."""
+    schema = root.schema
+    match step:
+        case NewNode() | CreateNodes():
+            return schema.indexes_on(NODE, step.labels)
+        case NewRelationship() | CreateRelationships():
+            return schema.by_type.get(step.type, ())
+        case LabelAdded() | AddLabel():
+            return schema.by_label.get(step.label, ())
+        case NodeValue() | RelationshipValue():
+            entity = NODE if isinstance(step, NodeValue) else RELATIONSHIP
+            return schema.concerned(step.key, entity, root.names_of, step.id)
+        case SetNodeProperty() | SetRelationshipProperty():
+            entity = NODE if isinstance(step, SetNodeProperty) else RELATIONSHIP
+            return schema.concerned(step.key, entity, root.names_of, step.ids)
+    return ()
 
 
 def _upkeep_bytes(index: Index, step: Step) -> int:

@@ -29,11 +29,14 @@ constraint  of all nodes with a label, or relationships of a type
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import hashlib
+from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
+from copy import copy
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from rayft.graph.errors import SchemaError
+from rayft.graph.storage.layered import forked
 
 if TYPE_CHECKING:
     from rayft.graph.storage.index.entries import Index
@@ -165,68 +168,143 @@ def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
     return f":{'|'.join((rule.label, *more))}({', '.join(rule.properties)})"
 
 
+T = TypeVar("T")
+_Form = tuple[str, str, tuple[str, ...], tuple[str, ...]]
+
+# So many indexes or constraints are sooner tried than the labels of an entity are read.
+_FEW_RULES = 6
+
+
 class Guarded(NamedTuple):
     """Names that constraints are on; a write that mentions none of them cannot break any."""
 
-    labels: frozenset[str]
-    keys: frozenset[str]
-    types: frozenset[str]
-    relationship_keys: frozenset[str]
+    labels: MutableMapping[str, None]
+    keys: MutableMapping[str, None]
+    types: MutableMapping[str, None]
+    relationship_keys: MutableMapping[str, None]
 
 
 class Schema:
     """The indexes and constraints of a root. Immutable; a change makes a new schema.
 
-    ``by_label`` and ``by_key`` have the indexes on nodes that a label or key concerns, ``by_type``
-    and ``by_relationship_key`` those on relationships. ``required``: constraints that look at one
-    entity alone, which may be broken half-way through a transaction.
+    A schema with one more index or constraint shares most of its tables with this one. Writes and
+    plans look up what concerns them, so neither visits the others.
+
+    ``by_label`` and ``by_type`` have the indexes with entries of such nodes or relationships, and
+    ``shared`` those whose entries roots share. ``count`` is the number of names. ``key`` is equal
+    for schemas with the same indexes. ``has_required`` says that some constraint looks at one
+    entity alone, and so may be broken half-way through a transaction.
     """
 
     __slots__ = (
         "__weakref__",
         "_by_form",
-        "by_key",
+        "_by_key",
+        "_described",
+        "_rules",
         "by_label",
-        "by_relationship_key",
         "by_type",
         "constraints",
-        "filled",
+        "count",
         "guarded",
+        "has_required",
         "indexes",
-        "ordered",
-        "required",
+        "key",
         "shared",
-        "unique",
     )
 
     def __init__(
         self,
-        indexes: dict[str, Index] | None = None,
-        constraints: dict[str, ConstraintInfo] | None = None,
+        indexes: Mapping[str, Index] | None = None,
+        constraints: Mapping[str, ConstraintInfo] | None = None,
     ) -> None:
-        self.indexes = indexes or {}
-        self.constraints = constraints or {}
+        self.indexes: MutableMapping[str, Index] = {}
+        self.constraints: MutableMapping[str, ConstraintInfo] = {}
+        self.by_label: MutableMapping[str, tuple[Index, ...]] = {}
+        self.by_type: MutableMapping[str, tuple[Index, ...]] = {}
+        # By entity and key; cut off after one more than ``_FEW_RULES``.
+        self._by_key: MutableMapping[tuple[str, str], tuple[Index, ...]] = {}
+        # By entity and label or type. A constraint comes with its place in the order of creation.
+        self._described: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
+        self._rules: MutableMapping[tuple[str, str], tuple[tuple[int, ConstraintInfo], ...]] = {}
+        self.shared: tuple[Index, ...] = ()
+        self.guarded = Guarded({}, {}, {}, {})
+        self.count, self.key, self.has_required = 0, b"", False
         # Where a constraint covers an index, its own answers for both.
-        ranked = sorted(self.indexes.values(), key=lambda index: index.unique)
-        self._by_form = {_form(index.info): index for index in ranked}
+        ranked = sorted((indexes or {}).values(), key=lambda index: index.unique)
+        self._by_form: MutableMapping[_Form, Index] = {_form(one.info): one for one in ranked}
+        for index in (indexes or {}).values():
+            self._add_index(index)
+        for constraint in (constraints or {}).values():
+            self._add_constraint(constraint)
+
+    def _forked(self) -> Schema:
+        twin = copy(self)
+        twin.indexes, twin.constraints = forked(self.indexes), forked(self.constraints)
+        twin.by_label, twin.by_type = forked(self.by_label), forked(self.by_type)
+        twin._by_key, twin._by_form = forked(self._by_key), forked(self._by_form)
+        twin._described, twin._rules = forked(self._described), forked(self._rules)
+        twin.guarded = Guarded(*map(forked, self.guarded))
+        return twin
+
+    def _add_index(self, index: Index) -> None:
+        info = index.info
+        self.count += info.name not in self.constraints
+        self.indexes[info.name] = index
+        self.key = hashlib.sha256(self.key + ascii(info).encode()).digest()
+        _append(self._described, (info.entity, info.label), info)
+        self._by_form.setdefault(_form(info), index)
+        if not self._is_filled(index):
+            return
+        if not index.ordered:
+            self.shared += (index,)
+        for name in info.labels:
+            _append(self.by_label if info.entity == NODE else self.by_type, name, index)
+        for key in info.properties:
+            if len(self._by_key.get((info.entity, key), ())) <= _FEW_RULES:
+                _append(self._by_key, (info.entity, key), index)
+
+    def _add_constraint(self, rule: ConstraintInfo) -> None:
+        self.count += rule.name not in self.indexes
+        _append(self._rules, (rule.entity, rule.label), (len(self.constraints), rule))
+        self.constraints[rule.name] = rule
+        self.has_required |= rule.kind != UNIQUE
+        names, keys = self.guarded[:2] if rule.entity == NODE else self.guarded[2:]
+        names[rule.label] = None
+        keys.update(dict.fromkeys(rule.properties))
+
+    def _is_filled(self, index: Index) -> bool:
         # Indexes on labels are descriptions only: labels are always indexed by their bitmaps.
-        self.filled = [
-            index
-            for index in self.indexes.values()
-            if index.info.properties and index is self._by_form[_form(index.info)]
-        ]
-        self.ordered = [index for index in self.filled if index.ordered]
-        self.shared = [index for index in self.filled if not index.ordered]
-        self.by_label = _grouped(self.filled, NODE, lambda info: info.labels)
-        self.by_key = _grouped(self.filled, NODE, lambda info: info.properties)
-        self.by_type = _grouped(self.filled, RELATIONSHIP, lambda info: info.labels)
-        self.by_relationship_key = _grouped(self.filled, RELATIONSHIP, lambda info: info.properties)
-        for by_key in (self.by_key, self.by_relationship_key):
-            for key in by_key.keys() - {EVERY}:
-                by_key[key] += by_key.get(EVERY, [])
-        self.unique = [index for index in self.filled if index.unique]
-        self.required = [c for c in self.constraints.values() if c.kind != UNIQUE]
-        self.guarded = _guarded(self.constraints.values())
+        return bool(index.info.properties) and index is self._by_form[_form(index.info)]
+
+    @property
+    def filled(self) -> list[Index]:
+        """All indexes that have entries."""
+        return [*filter(self._is_filled, self.indexes.values())]
+
+    @property
+    def ordered(self) -> list[Index]:
+        """All range indexes that have entries."""
+        return [index for index in self.filled if index.ordered]
+
+    @property
+    def required(self) -> list[ConstraintInfo]:
+        """All constraints that look at one entity alone."""
+        return [rule for rule in self.constraints.values() if rule.kind != UNIQUE]
+
+    def described(self, entity: str, label: str) -> Sequence[IndexInfo]:
+        """The indexes whose first label or type this is, in the order of creation."""
+        return self._described.get((entity, label), ())
+
+    def rules_on(self, names: Iterable[tuple[str, str]]) -> list[ConstraintInfo]:
+        """The constraints on these pairs of entity and label or type, in the order of creation."""
+        found = {place: rule for name in names for place, rule in self._rules.get(name, ())}
+        return [found[place] for place in sorted(found)]
+
+    def rules_for(self, names: Iterable[tuple[str, str]]) -> Iterable[ConstraintInfo]:
+        """At least ``rules_on(names)``. A schema with few constraints does not read ``names``."""
+        rules = self.constraints
+        return rules.values() if len(rules) <= _FEW_RULES else self.rules_on(names)
 
     def find(
         self, label: str, properties: tuple[str, ...], kind: str = RANGE, entity: str = NODE
@@ -249,26 +327,43 @@ class Schema:
         index = self.indexes.get(name)
         return None if index is None else self._by_form[_form(index.info)]
 
-    def concerned(self, key: str, entity: str = NODE) -> list[Index]:
-        """The indexes whose entries depend on a property."""
-        by_key = self.by_key if entity == NODE else self.by_relationship_key
-        return by_key.get(key) or by_key.get(EVERY, [])
+    def indexes_on(self, entity: str, names: Iterable[str]) -> list[Index]:
+        """The indexes with entries of entities that have one of these labels or types."""
+        by_name = self.by_label if entity == NODE else self.by_type
+        return [*dict.fromkeys([index for name in names for index in by_name.get(name, ())])]
 
-    def ordered_on(self, entity: str) -> list[Index]:
-        """The range indexes on nodes, or on relationships."""
-        return [index for index in self.ordered if index.info.entity == entity]
+    def concerned(
+        self, key: str, entity: str, names_of: Callable[[str, T], Iterable[str]], ids: T
+    ) -> Sequence[Index]:
+        """At least those indexes in which the entries of ``ids`` depend on a property.
+
+        If many indexes have the key, ``names_of(entity, ids)`` is asked for the labels or types.
+        """
+        found = self._by_key.get((entity, key), ())
+        if self.shared and key != EVERY:
+            found += self._by_key.get((entity, EVERY), ())
+        if len(found) <= _FEW_RULES:
+            return found
+        indexes = self.indexes_on(entity, names_of(entity, ids))
+        return [index for index in indexes if key in index.info.properties or index.info.whole]
 
     def replaced(self, index: Index) -> Schema:
         """Return a schema in which ``index`` replaces the index of the same name."""
         return Schema({**self.indexes, index.info.name: index}, self.constraints)
 
     def with_index(self, index: Index) -> Schema:
-        return Schema({**self.indexes, index.info.name: index}, self.constraints)
+        """Return a schema with a further index."""
+        if _form(index.info) in self._by_form:  # it covers another one
+            return self.replaced(index)
+        schema = self._forked()
+        schema._add_index(index)
+        return schema
 
     def with_constraint(self, constraint: ConstraintInfo, index: Index | None) -> Schema:
         """Return a schema with a further constraint, and with the index that it owns, if any."""
-        indexes = self.indexes if index is None else {**self.indexes, index.info.name: index}
-        return Schema(indexes, {**self.constraints, constraint.name: constraint})
+        schema = self._forked() if index is None else self.with_index(index)
+        schema._add_constraint(constraint)
+        return schema
 
     def without_index(self, name: str) -> Schema:
         """Return a schema without an index. Raises ``SchemaError`` if it is absent or owned."""
@@ -297,31 +392,14 @@ class Schema:
         return Schema(indexes, _without(self.constraints, name))
 
 
-def _guarded(rules: Iterable[ConstraintInfo]) -> Guarded:
-    nodes = [rule for rule in rules if rule.entity == NODE]
-    others = [rule for rule in rules if rule.entity != NODE]
-    return Guarded(
-        frozenset([rule.label for rule in nodes]),
-        frozenset([key for rule in nodes for key in rule.properties]),
-        frozenset([rule.label for rule in others]),
-        frozenset([key for rule in others for key in rule.properties]),
-    )
-
-
-def _form(info: IndexInfo) -> tuple[str, str, tuple[str, ...], tuple[str, ...]]:
+def _form(info: IndexInfo) -> _Form:
     kind = RANGE if info.kind == UNIQUE else info.kind
     return kind, info.entity, info.labels, info.properties
 
 
-def _grouped(indexes: list[Index], entity: str, names: Any) -> dict[str, list[Index]]:
-    found: dict[str, list[Index]] = {}
-    for index in indexes:
-        if index.info.entity == entity:
-            keys: Iterable[str] = names(index.info)
-            for key in keys:
-                found.setdefault(key, []).append(index)
-    return found
+def _append(table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) -> None:
+    table[key] = (*table.get(key, ()), item)
 
 
-def _without(mapping: dict[str, Any], name: str) -> dict[str, Any]:
+def _without(mapping: Mapping[str, Any], name: str) -> dict[str, Any]:
     return {key: value for key, value in mapping.items() if key != name}

@@ -7,6 +7,7 @@ roots new epochs: from then on neither owns any piece, and each copies what it w
 
 from __future__ import annotations
 
+from collections.abc import MutableMapping
 from typing import Self
 
 from rayft.graph.storage.adjacency import Topology
@@ -17,6 +18,7 @@ from rayft.graph.storage.cells.labels import Labels
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.chunked import Epoch
 from rayft.graph.storage.index.sorted_entries import SortedEntries
+from rayft.graph.storage.layered import forked
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
@@ -63,7 +65,7 @@ class RootState:
         self.relationship_columns = Properties(self.epoch)
         self.topology = Topology(self.epoch)
         self.schema = Schema()
-        self.ranges: dict[str, SortedEntries] = {}  # the entries of range indexes, by name
+        self.ranges: MutableMapping[str, SortedEntries] = {}  # of range indexes, by name
         self.next_node_id = 0
         self.next_relationship_id = 0
         # The UUID in element ids. Whoever owns the root sets it, before others see the root.
@@ -92,7 +94,9 @@ class RootState:
         self.relationship_columns = parent.relationship_columns
         self.topology = parent.topology
         self.schema = parent.schema
-        self.ranges = parent.ranges.copy()
+        self.ranges = forked(ranges := parent.ranges)
+        if type(self.ranges) is not type(ranges):  # the parent may no longer write to it either
+            parent.ranges = forked(ranges)
         self.next_node_id = parent.next_node_id
         self.next_relationship_id = parent.next_relationship_id
         self.database = parent.database

@@ -109,7 +109,7 @@ class Root(SingleReads):
         node that still has relationships; the steps are in the root then.
         """
         check_connected(self)
-        if self.schema.required:
+        if self.schema.has_required:
             changes = write_set.entity_changes
             if changes is None or not have_required_properties(self, changes):
                 check_required(self, WriteSet([*write_set.operations]))

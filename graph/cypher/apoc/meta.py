@@ -219,8 +219,8 @@ def schema(call: Call, config: Config) -> Iterator[Any]:
 
 
 def _described(call: Call, entity: str, name: str, group: Group) -> dict[str, Any]:
-    rules = [r for r in call.root.constraints() if (r.entity, r.label) == (entity, name)]
-    indexes = [i for i in call.root.indexes() if (i.entity, i.label) == (entity, name)]
+    rules = call.root.constraints_on(entity, name)
+    indexes = call.root.indexes_on(entity, name)
     found: dict[str, Any] = {}
     for key, types in group.properties.items():
         kinds = {rule.kind for rule in rules if key in rule.properties}

@@ -135,7 +135,10 @@ def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector
     root = context.root
     types = root.relationship_types(vector.data)
     if vector.valid is None and (not len(types) or types.min() >= 0):
-        return Vector.objects(root.type_names.names, Kind.STRING).take(types)
+        known = root.type_names.names
+        if len(known) > len(types):
+            return Vector.objects([known[number] for number in types.tolist()], Kind.STRING)
+        return Vector.objects(tuple(known), Kind.STRING).take(types)
     names = type_names(vector.data, context)
     if vector.valid is not None:
         names = [n if ok else None for n, ok in zip(names, vector.valid.tolist(), strict=True)]

@@ -306,8 +306,8 @@ def index_for(
 ) -> tuple[str, tuple[str, ...]] | None:
     """(label, keys) of an index that the pattern's properties cover, the longest one."""
     best: tuple[str, tuple[str, ...]] | None = None
-    for info in root.indexes():
-        if info.entity != NODE or info.label not in labels or not info.properties:
+    for info in [info for label in labels for info in root.indexes_on(NODE, label)]:
+        if not info.properties:
             continue
         if info.kind in (TEXT, POINT, *SEARCHED):  # they do not know all values
             continue

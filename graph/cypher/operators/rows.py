@@ -356,5 +356,7 @@ def stored_count(root: Any, what: str, label: str | None, types: tuple[str, ...]
         return int(root.node_count if label is None else root.label_count(label))
     if what == "property":
         return int(root.value_count(label))
+    if not types:
+        return int(root.end_count(None) if what == "end" else root.relationship_count)
     count = root.end_count if what == "end" else root.type_count
-    return sum([count(name) for name in dict.fromkeys(types or root.types())])
+    return sum([count(name) for name in dict.fromkeys(types)])

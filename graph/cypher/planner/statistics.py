@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
 from rayft.graph.storage.store import Root
 
-__all__ = ["graph_magnitude", "schema_key", "statistics_of"]
+__all__ = ["graph_magnitude", "statistics_of"]
 
 # A plan is made anew when the number of nodes or of relationships has grown or shrunk by a factor
 # of about 2 ** _BITS: estimates only choose between ways that are all correct.
@@ -31,11 +29,8 @@ def statistics_of(root: Root) -> Statistics:
                 float(counts.index_size(info)),
                 float(max(counts.index_distinct(info), 1)),
             )
-            for info in root.indexes()
-            if info.entity == entity
-            and info.label == label
-            and info.properties
-            and info.kind not in SEARCHED
+            for info in root.indexes_on(entity, label)
+            if info.properties and info.kind not in SEARCHED
         )
 
     sample = Sample(root)
@@ -66,8 +61,3 @@ def graph_magnitude(root: Root) -> tuple[int, int, bool, str]:
         bool(root.dangling),
         owner,
     )
-
-
-def schema_key(root: Root) -> tuple[Any, ...]:
-    """A key that is equal for roots with the same indexes."""
-    return tuple([index.info for index in root.schema.indexes.values()])

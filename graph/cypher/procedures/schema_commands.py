@@ -176,7 +176,7 @@ def _same(wanted: ConstraintSpec, root: Root) -> bool:
     place = (wanted.entity, wanted.label, wanted.properties, wanted.type)
     return any(
         info.kind in kinds and (info.entity, info.label, info.properties, info.type) == place
-        for info in root.constraints()
+        for info in root.constraints_on(wanted.entity, wanted.label)
     )
 
 

@@ -57,7 +57,7 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
     """
     rules = [
         (info.entity, info.label, info.properties)
-        for info in root.constraints()
+        for info in (root.constraints() if root.schema.has_required else ())
         if info.kind == KEY
     ]
     flat = [[entity, label, *names] for entity, label, names in rules]

@@ -55,6 +55,23 @@ class IndexReads(Reads):
         """All constraints, in order of creation."""
         return list(self.schema.constraints.values())
 
+    def indexes_on(self, entity: str, label: str) -> Sequence[IndexInfo]:
+        """The indexes whose first label or type this is, in order of creation."""
+        return self.schema.described(entity, label)
+
+    def constraints_on(self, entity: str, label: str) -> list[ConstraintInfo]:
+        """The constraints on a label or type, in order of creation."""
+        return self.schema.rules_on([(entity, label)])
+
+    def names_of(self, entity: str, ids: int | IntArray) -> Sequence[str]:
+        """The labels or types that one entity has, or any of several."""
+        if entity != NODE:
+            numbers = distinct(self.relationship_types(np.atleast_1d(ids))).tolist()
+            return [self.type_name(number) for number in numbers if number >= 0]
+        if isinstance(ids, int):
+            return self.labels_of(ids)
+        return sorted({label for labels in self.label_sets(ids)[1] for label in labels})
+
     def find_index(
         self, label: str, keys: tuple[str, ...], kind: str = RANGE, entity: str = NODE
     ) -> IndexInfo | None:

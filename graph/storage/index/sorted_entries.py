@@ -62,9 +62,10 @@ class SortedEntries:
     Attributes:
         parts: the runs, the largest first, each with the marks of its removed entries.
         changes: how many entries have been added or removed so far.
+        stored: the names of the blocks that they were last written to, the directory last.
     """
 
-    __slots__ = ("changes", "parts", "recent", "size")
+    __slots__ = ("changes", "parts", "recent", "size", "stored")
 
     def __init__(
         self, parts: tuple[Part, ...], recent: list[bytes], size: int, changes: int
@@ -73,6 +74,7 @@ class SortedEntries:
         self.recent = recent
         self.size = size
         self.changes = changes
+        self.stored: tuple[bytes, ...] = ()
 
     # writes: what is added is not here yet, and what is removed is here
 

@@ -13,7 +13,7 @@ import threading
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
-from itertools import compress
+from itertools import compress, count
 from typing import Any
 
 import numpy as np
@@ -38,6 +38,7 @@ __all__ = [
     "created_keys",
     "enter_new",
     "entries_before",
+    "entries_of",
     "index_created",
     "members_of",
     "range_entries",
@@ -53,6 +54,9 @@ _FILLED_ROWS = 1_024
 _NO_MEMORY_SECONDS = 0.1
 # Texts and vectors up to which an index is filled at once: it takes some 20 us for each.
 FILL_ROWS_MAX = 8_192
+# A write looks for garbage in so many indexes, which take turns. No result depends on when it does.
+_SWEPT_MAX = 16
+_SWEEPS = count()
 
 
 def build_index(
@@ -92,12 +96,16 @@ def range_entries(
     found = {}
     for index in schema.ordered:
         entries = known.get(index.info.name)
-        if entries is None:
-            entries = NO_ENTRIES
-            for ids in members_of(root, index.info):
-                entries = entries.with_many(*_without_missing(root.entry_keys(index, ids), ids))
-        found[index.info.name] = entries
+        found[index.info.name] = entries_of(root, index) if entries is None else entries
     return found
+
+
+def entries_of(root: IndexReads, index: Index) -> SortedEntries:
+    """Read the entries of a range index from ``root``."""
+    entries = NO_ENTRIES
+    for ids in members_of(root, index.info):
+        entries = entries.with_many(*_without_missing(root.entry_keys(index, ids), ids))
+    return entries
 
 
 def _without_missing(keys: list[Any], ids: IntArray) -> tuple[list[bytes], IntArray]:
@@ -296,7 +304,12 @@ def sweep_indexes(root: IndexReads, shrinks: bool) -> None:
 
     ``shrinks``: entries may have become garbage, so look even if the index has not grown.
     """
-    for index in root.schema.shared:
+    shared = root.schema.shared
+    if len(shared) > _SWEPT_MAX:
+        # Steps of the golden ratio reach all places, also for a root that gets every n-th turn.
+        start = int(next(_SWEEPS) * 0.618033988749895 % 1 * len(shared))
+        shared = (shared[start : start + _SWEPT_MAX] + shared[:_SWEPT_MAX])[:_SWEPT_MAX]
+    for index in shared:
         if index.size > (GARBAGE_SPARE if shrinks else index.sweep_size) and index.needs_sweep(
             root.live_max(index)
         ):

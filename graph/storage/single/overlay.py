@@ -387,9 +387,10 @@ class Overlay:
             self._key_names = self._key_names.with_names(values)
         reader = self.node_reader if of_node else self.relationship_reader
         indexes: list[Index] = []
+        entity = NODE if of_node else RELATIONSHIP
         for key, value in values.items():
             self.counters.properties_set += value is not None or reader(key)(owner) is not None
-            for index in root.schema.concerned(key, NODE if of_node else RELATIONSHIP):
+            for index in root.schema.concerned(key, entity, self._names_of, owner):
                 if index not in indexes and self._is_moved(index, owner, key, value):
                     indexes.append(index)
         # The step that creates an entity takes its later values too, unless they bring new keys:
@@ -402,6 +403,9 @@ class Overlay:
             self.write_set.set_values(of_node, owner, values)
         if indexes:
             self._enter(indexes, owner)
+
+    def _names_of(self, entity: str, owner: int) -> Sequence[str]:
+        return self.labels_of(owner) if entity == NODE else self.relationship_entry(owner)[:1]
 
     def _is_moved(self, index: Index, owner: int, key: str, value: Any) -> bool:
         """Whether a new value may give an entity another entry in an index."""

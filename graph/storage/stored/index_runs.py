@@ -198,6 +198,8 @@ class StoredRun(Run):
 
 def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
     """Write the entries of one index, and return the name of their directory."""
+    if (names := entries.stored) and all(map(sink.keep, names)):
+        return names[-1]
     parts, listing = entries.parts, Listing()
     listing.numbers(entries.changes, len(parts), len(entries.recent))
     for run, live in parts:
@@ -210,7 +212,8 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
         listing.data(marks and zstandard.ZstdCompressor(level=1).compress(marks))
     for entry in entries.recent:
         listing.data(entry)
-    return listing.put(sink)
+    names = entries.stored = (*listing.leaves, listing.put(sink))
+    return names[-1]
 
 
 def _write_run(run: Run, sink: Sink) -> Steps[StoredRun]:

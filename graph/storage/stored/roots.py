@@ -39,6 +39,7 @@ from rayft.graph.storage.stored.blocks import (
     put,
 )
 from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
+from rayft.graph.storage.stored.description import open_description, write_description
 from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
 
@@ -80,17 +81,16 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
     for array in arrays_of(root):
         array.is_stored |= bool(array.chunks)
     topology, type_count = root.topology, len(root.type_names)
-    sides = {}
-    if version == LEGACY_VERSION:
-        sides = yield from write_sides(topology, root.table, type_count, sink)
     top = Listing()
     top.numbers(version)
-    top.data(describe(root))
-    top.numbers(root.alive.count, root.table.count, *topology.tallies(type_count).ravel().tolist())
     if version == LEGACY_VERSION:
+        sides = yield from write_sides(topology, root.table, type_count, sink)
+        top.data(describe(root))
+        top.numbers(root.alive.count, root.table.count, *topology.tallies(type_count).flat)
         yield from write_arrays(root, len(sides), sink, top)
         yield from list_sides(sides, sink, top)
     else:
+        write_description(root, sink, top)
         yield from write_cells(root, sink, top)
         for side in topology.sides():
             yield from write_groups(side, sink, top)
@@ -164,15 +164,16 @@ def version_of(top: bytes, source: Source) -> int:
 
 
 def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None) -> Root:
-    root, indexes, constraints = described(top.data())
-    root.alive.count, root.table.count = top.numbers(2)
-    topology, type_count = root.topology, len(root.type_names)
-    topology.set_tallies(np.array(top.numbers(2 * type_count), np.int64).reshape(2, -1))
     if version == LEGACY_VERSION:
+        root, indexes, constraints = described(top.data())
+        root.alive.count, root.table.count = top.numbers(2)
+        topology, type_count = root.topology, len(root.type_names)
+        topology.set_tallies(np.array(top.numbers(2 * type_count), np.int64).reshape(2, -1))
         open_sides(topology, type_count, open_arrays(root, top), top)
     else:
+        root, indexes, constraints = open_description(top)
         open_cells(root, top)
-        for side in topology.sides():
+        for side in root.topology.sides():
             open_groups(side, top)
     built = {info.name: _index(root, info, saved, lend) for info in indexes}
     root.schema = Schema(built, {rule.name: rule for rule in constraints})
@@ -219,6 +220,8 @@ def adopt(root: Root, source: Source) -> None:
     The contents stay the same and no block is read. Others may read ``root`` meanwhile, and may
     change its forks; only the thread that may change ``root`` may call this.
     """
+    for names in (root.label_names, root.type_names, root.key_names):
+        names.flatten()
     adopt_cells(root, source)
     for side in root.topology.sides():
         adopt_groups(side, source)

@@ -16,6 +16,7 @@ import numpy as np
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.chunked import pieces
 from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.upkeep import (
     entries_before,
@@ -145,7 +146,7 @@ def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters
     ids, vector = _alive_only(ids, vector, root.nodes_alive(ids))
     if not len(ids):
         return
-    before = entries_before(root, root.schema.concerned(op.key), ids)
+    before = entries_before(root, root.schema.concerned(op.key, NODE, root.names_of, ids), ids)
     columns, key_id = root.own_node_columns(), root.key_names.ids[op.key]
     counters.properties_set += _write_column(columns, key_id, ids, vector)
     update_entries(root, before)
@@ -201,13 +202,21 @@ def _remove_label(root: IndexReads, op: RemoveLabel, counters: Counters) -> None
         update_entries(root, before)
 
 
+def _range_indexes(root: IndexReads, entity: str, ids: IntArray) -> list[Index]:
+    """The range indexes that may have entries of these entities."""
+    schema = root.schema
+    if not (schema.by_label if entity == NODE else schema.by_type):
+        return []
+    return [one for one in schema.indexes_on(entity, root.names_of(entity, ids)) if one.ordered]
+
+
 def _delete_nodes(root: IndexReads, op: DeleteNodes, counters: Counters) -> None:
     ids = distinct(op.ids)
     ids = ids[root.nodes_alive(ids)]
     if not len(ids):
         return
     parts = pieces(ids)
-    before = entries_before(root, root.schema.ordered_on(NODE), ids)
+    before = entries_before(root, _range_indexes(root, NODE, ids), ids)
     root.own_labels().erase(parts)
     root.own_node_columns().erase(parts)
     root.own_alive().clear(parts)
@@ -244,7 +253,9 @@ def _set_relationship_property(
     ids, vector = _alive_only(ids, vector, root.relationships_alive(ids))
     if not len(ids):
         return
-    before = entries_before(root, root.schema.concerned(op.key, RELATIONSHIP), ids)
+    before = entries_before(
+        root, root.schema.concerned(op.key, RELATIONSHIP, root.names_of, ids), ids
+    )
     columns, key_id = root.own_relationship_columns(), root.key_names.ids[op.key]
     counters.properties_set += _write_column(columns, key_id, ids, vector)
     update_entries(root, before)
@@ -264,7 +275,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
     if not len(ids):
         return
     parts = pieces(ids)
-    before = entries_before(root, root.schema.ordered_on(RELATIONSHIP), ids)
+    before = entries_before(root, _range_indexes(root, RELATIONSHIP, ids), ids)
     table = root.own_table()
     table.erase(parts)
     root.own_relationship_columns().erase(parts)

@@ -18,7 +18,7 @@ from rayft.graph.storage.index.upkeep import (
     replace_entries,
     update_entries,
 )
-from rayft.graph.storage.schema import RELATIONSHIP
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.storage.writes.entity_changes import (
     LabelAdded,
@@ -40,7 +40,7 @@ def indexes_on(root: IndexReads, labels: tuple[str, ...]) -> Sequence[Index]:
     by_label = root.schema.by_label
     if len(labels) == 1:
         return by_label.get(labels[0], ())
-    return list(dict.fromkeys([index for label in labels for index in by_label.get(label, ())]))
+    return root.schema.indexes_on(NODE, labels)
 
 
 def _put_properties(
@@ -88,7 +88,13 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
 def _set_node_value(root: IndexReads, change: NodeValue, counters: Counters) -> None:
     if change.id in root.alive:
         columns = root.own_node_columns()
-        _set_value(root, columns, root.schema.concerned(change.key), change, counters)
+        _set_value(
+            root,
+            columns,
+            root.schema.concerned(change.key, NODE, root.names_of, change.id),
+            change,
+            counters,
+        )
 
 
 def _set_relationship_value(
@@ -96,7 +102,13 @@ def _set_relationship_value(
 ) -> None:
     if change.id in root.table:
         columns = root.own_relationship_columns()
-        _set_value(root, columns, root.schema.concerned(change.key, RELATIONSHIP), change, counters)
+        _set_value(
+            root,
+            columns,
+            root.schema.concerned(change.key, RELATIONSHIP, root.names_of, change.id),
+            change,
+            counters,
+        )
 
 
 def _set_value(

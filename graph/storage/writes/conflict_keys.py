@@ -18,6 +18,7 @@ from typing import Any, TypeVar
 
 import numpy as np
 
+from rayft.graph.storage.constraints import unique_indexes
 from rayft.graph.storage.distinct import among, distinct
 from rayft.graph.storage.index.ranges import complete_keys
 from rayft.graph.storage.index.reads import IndexReads
@@ -71,7 +72,7 @@ def conflict_keys(write_set: WriteSet) -> ConflictKeys:
 
 def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
     """Compute the unique keys of a write set. They are valid within this process."""
-    if not before.schema.unique:
+    if not before.schema.constraints:
         return set()
     changes = write_set.entity_changes
     if changes is not None and len(changes) <= SET_KEYS_MAX:
@@ -82,7 +83,7 @@ def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
     if write_set.rows > UNIQUE_ROWS_MAX:
         return set()
     parts, columns = [np.empty(0, dtype=np.int64)], WriteSet([*write_set.operations])
-    for index in before.schema.unique:
+    for index in unique_indexes(before, columns):
         if (found := outcome(before, columns, index.info)) is not None and found.members.any():
             hashes = np.fromiter(map(hash, complete_keys(index.keys(found.vectors()))), np.int64)
             parts.append(_UNIQUE | (hash(index.info.name) ^ hashes) & _ID_MASK)

@@ -16,7 +16,7 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.keys import Key
-from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.writes.entity_changes import (
     EntityChange,
     LabelAdded,
@@ -118,7 +118,12 @@ class _Outcome:
             return said
         return not self.new and root.is_member(rule, self.id)
 
-    def concerns(self, index: IndexInfo) -> bool:
+    def names(self, root: IndexReads) -> Iterator[tuple[str, str]]:
+        """Yield the entity's kind with each label or type that it may have."""
+        for name in (*self.labels, *(() if self.new else root.names_of(self.entity, self.id))):
+            yield self.entity, name
+
+    def concerns(self, index: IndexInfo | ConstraintInfo) -> bool:
         """Whether the entity, if it is not deleted, may gain or lose a key of the index."""
         if index.label in self.labels:
             return True
@@ -165,7 +170,7 @@ def _outcomes(root: IndexReads, changes: Sequence[EntityChange]) -> _Outcomes:
 
 def _keeps_key(root: IndexReads, found: _Outcomes, change: NodeValue) -> bool:
     """Whether a change writes back the value that a node has, where only uniqueness is asked."""
-    if root.schema.required or (NODE, change.id) in found:
+    if root.schema.has_required or (NODE, change.id) in found:
         return False
     number = root.key_names.ids.get(change.key)
     return number is not None and is_same(root.node_columns[number].value(change.id), change.value)
@@ -180,9 +185,9 @@ def _outcome(found: _Outcomes, kind: str, entity: int) -> _Outcome:
 
 def _claims(root: IndexReads, entities: _Outcomes) -> Iterator[tuple[Index, Key]]:
     for outcome in entities.values():
-        for index in () if outcome.deleted else root.schema.unique:
-            info = index.info
-            if outcome.concerns(info) and outcome.is_member(root, info):
+        for info in () if outcome.deleted else root.schema.rules_for(outcome.names(root)):
+            if outcome.concerns(info) and info.indexed and outcome.is_member(root, info):
+                index = root.schema.indexes[info.name]
                 key = index.key(outcome.values_of(root, info))
                 if complete(key):
                     yield index, key
@@ -204,9 +209,9 @@ def _keys_are_free(root: IndexReads, entities: _Outcomes) -> bool:
 
 
 def _are_complete(root: IndexReads, entities: _Outcomes) -> bool:
-    for rule in root.schema.required:
-        for outcome in entities.values():
-            if not outcome.is_member(root, rule):
+    for outcome in entities.values() if root.schema.has_required else ():
+        for rule in root.schema.rules_for(outcome.names(root)):
+            if rule.kind == UNIQUE or not outcome.is_member(root, rule):
                 continue
             absent = [value is None for value in outcome.values_of(root, rule)]
             if not all(absent) if rule.kind == TYPE else any(absent):

@@ -11,6 +11,8 @@ decides more narrowly (``procedures/schema_commands.py``).
 
 from __future__ import annotations
 
+from collections.abc import MutableMapping
+
 import numpy as np
 
 from rayft.graph.errors import (
@@ -26,7 +28,8 @@ from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.sorted_entries import SortedEntries
-from rayft.graph.storage.index.upkeep import build_index, range_entries
+from rayft.graph.storage.index.upkeep import build_index, entries_of, range_entries
+from rayft.graph.storage.layered import forked
 from rayft.graph.storage.property_types import joined_types, shown_value
 from rayft.graph.storage.schema import (
     EXISTS,
@@ -112,13 +115,33 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
         if isinstance(op, (CreateIndex, CreateConstraint)) and op.spec.label:
             names[op.spec.entity] += _labels(op.spec)
             names["key"] += op.spec.properties
-        known, ranges = ranges, range_entries(root, changed, ranges)
-        for index in changed.unique:
-            if index.info.name not in known:
-                _check_unique(root, index, ranges[index.info.name])
+        if changed is not schema:
+            ranges = _ranges_after(root, op, (schema, changed), ranges)
         schema = changed
     root.add_names(names[NODE], names[RELATIONSHIP], names["key"])
     root.schema, root.ranges = schema, ranges
+
+
+def _ranges_after(
+    root: IndexReads,
+    op: CreateIndex | CreateConstraint | DropIndex | DropConstraint,
+    schemas: tuple[Schema, Schema],
+    known: MutableMapping[str, SortedEntries],
+) -> MutableMapping[str, SortedEntries]:
+    """The entries of the range indexes after an operation. Raises ``ConstraintError``."""
+    before, after = schemas
+    if isinstance(op, DropIndex | DropConstraint):
+        return range_entries(root, after, known)
+    index = after.indexes.get(op.spec.resolved_name())
+    if index is None or not index.ordered:
+        return known
+    entries, ranges = entries_of(root, index), forked(known)
+    if index.unique:
+        _check_unique(root, index, entries)
+    if (covered := index_in_the_way(before, op.spec)) is not None:
+        del ranges[covered.info.name]
+    ranges[index.info.name] = entries
+    return ranges
 
 
 def _labels(spec: IndexSpec | ConstraintSpec) -> tuple[str, ...]:
@@ -199,9 +222,8 @@ def _constraint_is_there(schema: Schema, info: ConstraintInfo, op: CreateConstra
     """Whether a constraint need not be created. Raises ``SchemaError`` on a clash."""
     same = [
         other
-        for other in schema.constraints.values()
-        if (other.entity, other.label, other.properties)
-        == (info.entity, info.label, info.properties)
+        for other in schema.rules_on([(info.entity, info.label)])
+        if other.properties == info.properties
         and (other.kind == info.kind or (other.indexed and info.indexed))
     ]
     place = index_in_the_way(schema, op.spec) if info.indexed else None
@@ -287,7 +309,7 @@ def _check_spec(
 
 
 def _check_room(schema: Schema) -> None:
-    if len({*schema.indexes, *schema.constraints}) >= INDEXES_MAX:
+    if schema.count >= INDEXES_MAX:
         raise LimitError(
             f"a graph can have {INDEXES_MAX} indexes and constraints; drop one that is not needed",
             code="Neo.ClientError.General.LimitReached",

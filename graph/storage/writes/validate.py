@@ -59,7 +59,7 @@ def _concerned(guarded: Guarded, write_set: WriteSet) -> bool:
     """Whether a write set touches a label, type or key that some constraint is on."""
     for op in write_set.operations:
         if isinstance(op, CreateNodes):
-            found = not guarded.labels.isdisjoint(op.labels)
+            found = any(label in guarded.labels for label in op.labels)
         elif isinstance(op, CreateRelationships):
             found = op.type in guarded.types
         elif isinstance(op, SetNodeProperty):

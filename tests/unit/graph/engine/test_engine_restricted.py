@@ -32,6 +32,7 @@ WITHHELD = [
     "labels_members",
     "live_max",
     "memory_bytes",
+    "names_of",
     "node_columns",
     "own_alive",
     "own_labels",

@@ -1,0 +1,71 @@
+"""What describes a stored root: its next ids, schema, names, and counts by type.
+
+These are lists that grow at their ends and change in few places. So each is cut into pages, which
+are blocks of their own, and only the rest stands in the top directory. A checkpoint or a branch
+then stores the pages that it has changed, however many names the graph has.
+"""
+
+from __future__ import annotations
+
+import json
+
+import numpy as np
+
+from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.schema import ConstraintInfo, IndexInfo
+from rayft.graph.storage.snapshot import describe, described
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.blocks import Directory, Listing, Sink, put
+
+__all__ = ["open_description", "write_description"]
+
+_PAGE_BYTES = 4_096
+
+
+def write_description(root: Root, sink: Sink, top: Listing) -> None:
+    """Describe a root that nobody changes in ``top``."""
+    top.numbers(root.next_node_id, root.next_relationship_id, root.alive.count, root.table.count)
+    bare = Root.empty()
+    bare.schema = root.schema
+    _write_pages(describe(bare), sink, top)
+    for names in (root.label_names, root.type_names, root.key_names):
+        text = json.dumps(tuple(names.names), ensure_ascii=False, separators=(",", ":"))
+        _write_pages(text.encode("utf-8", "surrogatepass"), sink, top)
+    for counts in root.topology.tallies(len(root.type_names)):
+        _write_pages(counts.tobytes(), sink, top)
+
+
+def open_description(top: Directory) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
+    """A root with names and counts but no contents, and what its schema has."""
+    numbers = top.numbers(4)
+    root, indexes, constraints = described(_read_pages(top))
+    root.next_node_id, root.next_relationship_id, root.alive.count, root.table.count = numbers
+    root.label_names, root.type_names, root.key_names = (_open_names(top) for _ in range(3))
+    tallies = np.frombuffer(_read_pages(top) + _read_pages(top), np.int64)
+    root.topology.set_tallies(tallies.reshape(2, len(root.type_names)))
+    return root, indexes, constraints
+
+
+def _open_names(top: Directory) -> Names:
+    data = _read_pages(top)
+
+    def parsed() -> Names:
+        listed = json.loads(data.decode("utf-8", "surrogatepass"))
+        names = Names(listed)
+        if len(names.ids) != len(listed) or not set(map(type, listed)) <= {str}:
+            raise top.malformed()
+        return names
+
+    return top.shared.part(("names", data), parsed)
+
+
+def _write_pages(data: bytes, sink: Sink, top: Listing) -> None:
+    starts = range(0, len(data) - len(data) % _PAGE_BYTES, _PAGE_BYTES)
+    top.leaves += [put(sink, data[start : start + _PAGE_BYTES]) for start in starts]
+    top.numbers(len(starts))
+    top.data(data[starts.stop :])
+
+
+def _read_pages(top: Directory) -> bytes:
+    pages = [top.next_block().read().tobytes() for _ in range(top.number())]
+    return b"".join([*pages, top.data()])

@@ -1,0 +1,187 @@
+"""Work costs the same beside few names as beside thousands.
+
+An *axis* makes two graphs with the same entities, which use few or many names of one sort. A few
+people are the same in both, and lie in the same chunks as the rest. What concerns them alone must
+cost the same in both graphs. What concerns the whole graph may pay a little for each name, once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from random import Random
+from typing import Any
+
+import numpy as np
+import pytest
+from neo4j.time import DateTime
+
+from rayft.graph.branches.diff import diff
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.privileges import Restrictions, privileges
+from rayft.graph.storage.digest import quick_digest
+from rayft.graph.storage.growth import growth_bytes
+from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
+from rayft.graph.storage.snapshot import write_snapshot
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.stored.roots import adopt
+from rayft.graph.storage.write_set import WriteSet
+from tests.block_store import BlockStore
+from tests.growth.steps import assert_alike, cost_of
+
+FEW, MANY = 10, 10_000
+_NOW = DateTime(2024, 5, 17)
+DENIED = Restrictions(
+    privileges("ALL") | privileges("MATCH", labels=(), types=("T7",), denied=True)
+)
+
+
+def _types(root: Root, count: int) -> None:
+    write_set, first = WriteSet(), root.next_node_id
+    write_set.create_nodes(np.arange(2_000) + first, ("Thing",), {})
+    for n in range(MANY):
+        ends = first + n % 2_000, first + n * 7 % 1_999
+        write_set.create_relationship(root.next_relationship_id + n, f"T{n % count}", *ends, {})
+    root.apply(write_set)
+
+
+def _indexes(root: Root, count: int) -> None:
+    """Indexes and constraints of other labels, on the keys that people have."""
+    write_set = WriteSet()
+    for n in range(min(count, 1_000)):
+        write_set.create_index(IndexSpec(f"L{n}", ("name",), "text" if n % 2 else "range"))
+        write_set.create_constraint(ConstraintSpec(f"L{n}", ("id",), "key" if n % 2 else "unique"))
+    root.apply(write_set)
+
+
+AXES: dict[str, Callable[[Root, int], None]] = {"types": _types, "indexes": _indexes}
+
+ONE = "MATCH (a:Person {id: 3})"
+LOCAL = [
+    f"{ONE} RETURN a, keys(a), labels(a), properties(a)",
+    f"{ONE}-[r]-(b) RETURN r, type(r), b.name",
+    f"{ONE}-[:KNOWS|LIKES]->(b) RETURN COUNT {{ (b)--() }}",
+    f"{ONE}-[r:!LIKES]->(b) RETURN b",
+    f"{ONE}-[:$('KNOWS')]->(b) RETURN b",
+    f"{ONE} MATCH p = (a)-[*1..2]-() RETURN p LIMIT 30",
+    f"{ONE}, (b:Person {{id: 20}}) RETURN length(shortestPath((a)-[*]-(b)))",
+    f"{ONE} RETURN apoc.node.degree(a), apoc.node.relationship.types(a)",
+    f"{ONE} CALL apoc.path.subgraphNodes(a, {{maxLevel: 2}}) YIELD node RETURN node",
+    "MATCH (a:Person)-[r]->(b) RETURN a, r, type(r)",
+    "MATCH ()-[r]->() RETURN count(r)",
+    f"{ONE} SET a.name = 'x', a.id = 99",
+    f"{ONE} DETACH DELETE a",
+    f"{ONE} MERGE (b:Person {{id: 77}}) MERGE (a)-[:KNOWS]->(b)",
+    f"{ONE} CREATE (a)-[:NEW {{new: 1}}]->(:New)",
+    "MATCH (a:Person) SET a.name = 'x', a.id = a.id + 100",
+    "MATCH (a:Person) CREATE (a)-[:$('T' + a.id % 5)]->(:Person {id: a.id + 100})",
+    "MATCH (a:Person) DETACH DELETE a",
+    "CREATE INDEX FOR (n:Person) ON (n.age)",
+    "CREATE CONSTRAINT FOR (n:New) REQUIRE n.id IS UNIQUE",
+]
+# With the lines that each may run for each name.
+WHOLE = {
+    "CALL db.relationshipTypes()": 30,
+    "CALL db.schema.visualization()": 300,
+    "CALL db.schema.relTypeProperties()": 300,
+    "CALL apoc.meta.data() YIELD label RETURN count(*)": 300,
+    "CALL apoc.meta.stats()": 300,
+    "CALL pagerank.get() YIELD rank RETURN max(rank)": 0,
+}
+
+
+def run(root: Root, engine: Engine, text: str, restrictions: Restrictions | None = None) -> Root:
+    """Run a statement, commit it to a fork as a server does, and return the fork."""
+    allocator = IdAllocator(root.next_node_id, root.next_relationship_id)
+    limits = QueryLimits(restrictions=restrictions)
+    transaction = Transaction(
+        engine, root.fork(), allocator, now=_NOW, random=Random(0), limits=limits
+    )
+    transaction.run(engine.prepare(text)).rows()
+    fork = root.fork()
+    growth_bytes(fork, transaction.write_set)
+    fork.apply(transaction.write_set)
+    return fork
+
+
+@pytest.fixture(scope="module")
+def engine() -> Engine:
+    return Engine()
+
+
+@pytest.fixture(scope="module", params=AXES)
+def roots(request: pytest.FixtureRequest, engine: Engine) -> tuple[Root, Root]:
+    root = Root.empty()
+    for text in (
+        "CREATE CONSTRAINT FOR (n:Person) REQUIRE n.id IS UNIQUE",
+        "UNWIND range(0, 39) AS id CREATE (:Person {id: id, name: 'name ' + id})",
+        "MATCH (a:Person) MATCH (b:Person {id: (a.id + 1) % 40}), (c:Person {id: a.id * 3 % 40}) "
+        "CREATE (c)<-[:LIKES]-(a)-[:KNOWS {since: a.id}]->(b)",
+    ):
+        root = run(root, engine, text)
+    few, many = root.fork(), root.fork()
+    AXES[request.param](few, FEW)
+    AXES[request.param](many, MANY)
+    return few, many
+
+
+def compare(roots: tuple[Root, Root], action: Callable[[Root], Any], lines_each: int = 0) -> None:
+    costs = []
+    for root in roots:
+        action(root)  # fills what a root keeps for its readers
+        costs.append(cost_of(partial(action, root)))
+    assert_alike(*costs, lines_each * MANY, 100 * lines_each * MANY)
+
+
+@pytest.mark.parametrize(
+    "way",
+    ["operators", *(pytest.param(w, marks=pytest.mark.extended) for w in ("code", "restricted"))],
+)
+@pytest.mark.parametrize("text", LOCAL)
+def test_planning_running_and_committing(
+    roots: tuple[Root, Root], engine: Engine, text: str, way: str
+) -> None:
+    engine.code_generation = ALWAYS if way == "code" else NEVER
+
+    def action(root: Root) -> None:
+        engine._forget()
+        run(root, engine, text, DENIED if way == "restricted" else None)
+
+    compare(roots, action)
+
+
+def test_a_fork_and_its_diff(roots: tuple[Root, Root], engine: Engine) -> None:
+    compare(roots, Root.fork)
+    compare(roots, lambda root: diff(root, run(root, engine, f"{ONE} DETACH DELETE a")))
+
+
+def test_a_checkpoint_after_a_small_write(roots: tuple[Root, Root], engine: Engine) -> None:
+    store, costs, written = BlockStore(), [], []
+    for root in roots:
+        changed = run(store.reopened(root), engine, f"{ONE} CREATE (a)-[:NEW {{new: 1}}]->(:New)")
+        costs.append(cost_of(lambda root=changed: (store.write(root), adopt(root, store))))
+        written.append(store.written)
+    # Names are encoded again, but by no loop, and each index is asked for its blocks.
+    indexes = len(roots[1].indexes())
+    assert_alike(*costs, MANY // 5 + 200 * indexes, 150 * MANY)
+    assert written[1] < written[0] + 3 * MANY + 32 * indexes
+
+
+@pytest.mark.extended
+def test_a_digest_and_an_image(roots: tuple[Root, Root]) -> None:
+    compare(roots, quick_digest, 30)
+    compare(roots, lambda root: list(write_snapshot(root)), 30)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("text", WHOLE)
+def test_the_whole_graph(roots: tuple[Root, Root], engine: Engine, text: str) -> None:
+    compare(roots, lambda root: run(root, engine, text), WHOLE[text])
+
+
+def test_a_loop_over_all_names_and_a_copy_of_them_are_noticed() -> None:
+    for action in (lambda names: [n for n in names if not n], list):
+        costs = [cost_of(partial(action, ("name",) * count)) for count in (FEW, MANY)]
+        with pytest.raises(AssertionError):
+            assert_alike(*costs)
