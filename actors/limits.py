@@ -36,7 +36,7 @@ CLOSE_SECONDS_MAX = 5.0
 # whole; the JavaScript driver's have 1,400 bytes), and the request that opens it.
 STRANGERS_FRAME_BYTES_MAX = 64 * 1024
 CLIENTS_FRAME_BYTES_MAX = 16 * 2**20
-HTTP_REQUEST_BYTES_MAX = 32 * 1024
+HTTP_REQUEST_BYTES_MAX = 64 * 1024  # with the largest token, in base64
 # The body of a request to the Query API, as much as a message of a Bolt client; and how long it may
 # take to arrive.
 HTTP_BODY_BYTES_MAX = 16 * 2**20

@@ -7,10 +7,10 @@ from math import ceil
 from typing import Any, Final
 
 from neo4j.time import DateTime, Duration
+from rayft.actors.rpc.conflict_rows import decode_row
 
 from rayft.actors import formats
 from rayft.actors.databases import changes
-from rayft.actors.databases.conflict_rows import decode_row
 from rayft.actors.databases.directory import SEPARATOR, decode_records
 from rayft.actors.databases.positions import datetime_of, position_of
 from rayft.actors.errors import OLDER

@@ -49,7 +49,7 @@ def _is_own(row: dict[str, Any], name: str, client: Client) -> bool:
     """Whether a connection is of a client's user, and not of an earlier user with that name."""
     login = client.login.number
     is_same = bool(client.impersonated) or row.get("login", login) == login  # older ones do not say
-    return is_same and row["user"] == name
+    return bool(is_same and row["user"] == name)
 
 
 async def list_connections(context: Context) -> Rows:

@@ -15,6 +15,7 @@ from itertools import zip_longest
 from typing import Any, Final, NamedTuple
 
 from msgspec import structs
+from rayft.actors.rpc.conflict_rows import conflict_error, encode_rows
 
 from rayft.actors import formats, limits
 from rayft.actors.databases.branches import decide_branch, expired, find_branch
@@ -28,7 +29,6 @@ from rayft.actors.databases.changes import (
     MergeBranch,
     refused,
 )
-from rayft.actors.databases.conflict_rows import conflict_error, encode_rows
 from rayft.actors.databases.directory import DatabaseRecord, DirectoryChange
 from rayft.actors.databases.positions import position_of
 from rayft.actors.execution.context import RequestContext

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import date
@@ -152,7 +153,11 @@ def test_the_handle_lists_and_resolves_conflicts(site: Site) -> None:
                 handle.query("MATCH (p) SET p.price = $price", price=price)
             with pytest.raises(rayft.MergeConflictError) as error:
                 branch.merge()
-            for (row,) in (error.value.conflicts, branch.conflicts()):
+            for (row,) in (
+                error.value.conflicts,
+                branch.conflicts(),
+                asyncio.run(branch.aconflicts()),
+            ):
                 assert [row[c] for c in ("key", "parent", "branch")] == [{"name": "tea"}, 2, 3]
             with pytest.raises(ValueError, match="'branch', 'parent'"):
                 branch.merge(keep="ours")
