@@ -38,6 +38,7 @@ from rayft.actors.databases.directory import (
     DirectoryChange,
     not_found,
 )
+from rayft.actors.databases.quota import Quota
 from rayft.actors.execution.isolation.conflicts import ConflictLog
 from rayft.actors.execution.isolation.locks import WriteLocks
 from rayft.actors.past.pasts import Pasts
@@ -65,6 +66,8 @@ _IDLE_COMPARED = 15
 _CLOSED_COMPARED = 4
 # Databases that one round of housekeeping looks at to close them.
 _CLOSED_AT_ONCE_MAX = 500
+# Related graphs that a branch is compared with, before it builds an index of its own.
+_LENDERS_MAX = 8
 
 
 class View(Struct, frozen=True):
@@ -128,6 +131,7 @@ class Database:
     unique_keys = ConflictLog()
     locks = WriteLocks()
     _view: Root | None = None
+    _quota: Quota | None = None  # of this leader's term
     _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
     _opened_ids = 0  # that the graph had used when it was last opened
     _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
@@ -161,11 +165,37 @@ class Database:
         return self._own or self._databases.stored.get(self.record.number)
 
     def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
-        """Let a branch that is being opened have its index again, or share its parent's."""
+        """Let a branch that is being opened have its index again, or share a relative's."""
         if self._indexes is not None and (kept := self._indexes.get(info.name)) is not None:
             return kept
         with suppress(DamageError):  # the parent's damage need not be the branch's
-            return None if self.parent is None else borrowed_index(self.parent.head, root, info)
+            lenders = islice(self._lenders(info), _LENDERS_MAX)
+        return next(filter(None, (borrowed_index(*lender, root) for lender in lenders)), None)
+
+    def _lenders(self, info: IndexInfo) -> Iterator[tuple[Index, Root]]:
+        """Yield an index of a branch's parent, then each one of its siblings, with their graphs."""
+        if self.parent is None:
+            return
+
+        def fits(index: Index) -> bool:
+            return index.info == info and index.failure is None
+
+        head = self.parent.head
+        yield from ((index, head) for index in filter(fits, head.schema.shared))
+        numbers = [
+            each.number for each in self._databases.directory.branches_of(self.parent.record)
+        ]
+        numbers.sort(key=lambda number: abs(number - self.record.number))  # of a like age first
+        offered = set[Index]()
+        for sibling in filter(None, map(self._databases.get, numbers)):
+            for index in filter(fits, sibling.held_indexes() - offered):
+                offered.add(index)
+                yield index, sibling.recent_root()
+
+    def held_indexes(self) -> set[Index]:
+        """The indexes that the database has in memory, also if it is closed. Any thread may ask."""
+        head = self.__dict__.get("head")
+        return set((self._indexes or {}).values() if head is None else head.schema.shared)
         return None
 
     @property
@@ -317,16 +347,10 @@ class Database:
             return
         raise GraphError(f"{problem}. Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR)
 
-    def check_size(self, root: Root) -> None:
-        """Raise ``GraphError`` if ``root`` is larger than the database's memory limit."""
-        most = self.record.memory_bytes_max
-        if most and (size := data_bytes(root)) > most:
-            raise GraphError(
-                f"The database '{self.name}' would take about {size / 2**20:.2f} MiB, and its "
-                f"memoryLimit is {most / 2**20:.2f} MiB. Nothing was done. Delete data, or raise "
-                f"the limit with ALTER DATABASE `{self.name}` SET OPTION memoryLimit.",
-                code="Neo.ClientError.General.LimitReached",
-            )
+    def check_size(self, root: Root, write_sets: Sequence[WriteSet] | None = None) -> None:
+        """Raise ``GraphError`` if write sets, or else a whole new graph, exceed the memoryLimit."""
+        self._quota = self._quota or Quota()
+        self._quota.check(self.record, root, write_sets)
 
     # ----------------------------------------------------------------- the graph
 
@@ -411,7 +435,7 @@ class Database:
         """Stop executing writes as the leader, and drop those that are not committed."""
         if self.version != self.view_version:
             self.head, self.view_version = self.view().fork(), self.version
-        self.leader_view = self.ids = self._term_ids = None
+        self.leader_view = self.ids = self._term_ids = self._quota = None
 
 
 class Databases:

@@ -16,6 +16,7 @@ answered here.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
@@ -48,6 +49,7 @@ from rayft.graph.branches.sharing import own_bytes
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.store import Root
 from rayft.graph.transaction import ACCESS_MODE
 
@@ -371,7 +373,13 @@ class Dispatcher:
                     return failure(request, not_found(request.parent))
                 records = directory.branches_of(parent)
             seen = [record for record in records if self._executor.guard.may_see(request, record)]
-            sizes = [_own_bytes(databases.get(record.number)) for record in seen]
+            branches = [databases.get(record.number) for record in seen]
+            holders = Counter(index for one in branches for index in _own_indexes(one))
+            sizes = [
+                _own_bytes(one)
+                + sum(i.memory_bytes // (holders[i] or 1) for i in _own_indexes(one))
+                for one in branches
+            ]
             name_of = self._executor.guard.users.name_of
             shown = [structs.replace(record, owner=name_of(record.owner)) for record in seen]
             return _packed(context, {"records": encode_records(shown), "bytes": sizes}, index)
@@ -453,8 +461,15 @@ def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
     return context.reply(Status.DONE, index, _PACKER.pack(value))
 
 
+def _own_indexes(branch: Database | None) -> set[Index]:
+    """The indexes that a branch has in memory, and does not share with its parent."""
+    if branch is None or branch.parent is None:
+        return set()
+    return branch.held_indexes() - branch.parent.held_indexes()
+
+
 def _own_bytes(branch: Database | None) -> int:
-    """The memory that a branch shares with nobody. One that is not open takes none."""
+    """The bytes of the chunks that a branch shares with nobody. A closed one has none."""
     if branch is None or branch.base is None or not branch.is_open:
         return 0
     # After a restart the base stays closed, and what is shared is shared with the parent.

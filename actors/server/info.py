@@ -23,7 +23,7 @@ from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.data_directory import DataDirectory
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.growth import data_bytes
+from rayft.graph.storage.growth import graph_bytes
 from rayft.graph.storage.store import Root
 
 _PACKER = Packer()
@@ -121,7 +121,7 @@ def storage_info(
             ("vertex_count", nodes),
             ("edge_count", relationships),
             ("average_degree", 2 * relationships / nodes if nodes else 0.0),
-            ("database_memory", data_bytes(root)),
+            ("database_memory", graph_bytes(root)),
         ]
         if request.database == SYSTEM_DATABASE:
             items += _about_all_databases(request, machine)

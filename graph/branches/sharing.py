@@ -30,14 +30,12 @@ _SLOT_BYTES = 40
 _BORROWED_GROWTH_MAX = 1.5
 
 
-def borrowed_index(lender: Root, root: Root, info: IndexInfo) -> Index | None:
+def borrowed_index(index: Index, lender: Root, root: Root) -> Index | None:
     """Enter what ``root`` has changed into an index of a related root, and return that index.
 
-    Returns None if ``lender`` has no such index, or if the new entries would slow its searches.
+    Returns None if the new entries would slow the searches of ``lender``.
     """
-    index = lender.schema.indexes.get(info.name)
-    if index is None or index.info != info or index.failure is not None:
-        return None
+    info = index.info
     found = diff(lender, root, keys=None if info.whole else info.properties)
     changed = found.nodes if info.entity == NODE else found.relationships
     relabelled = [ids for label, ids in changed.labels.items() if label in info.labels]

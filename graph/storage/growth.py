@@ -50,7 +50,7 @@ from rayft.graph.storage.writes.entity_changes import (
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["copied_bytes", "data_bytes", "growth_bytes"]
+__all__ = ["copied_bytes", "counted_bytes", "data_bytes", "graph_bytes", "growth_bytes"]
 
 # Each of these includes the bytes in the log, which is in memory, too.
 _NODE_BYTES = 16
@@ -77,18 +77,28 @@ def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
 
 
 def data_bytes(root: RootState) -> int:
+    """Estimate the size of a graph with its captured changes and its projections."""
+    captured = sum([segment.size for segment in root.changes.segments])
+    return graph_bytes(root) + captured + root.projections.size_bytes
+
+
+def counted_bytes(root: RootState) -> int:
+    """The size of a graph's entities and cells, without heaps and indexes."""
+    columns = *root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()
+    cells = _STORED_CELL_BYTES * sum([column.count for column in columns])
+    return cells + _NODE_BYTES * root.alive.count + _RELATIONSHIP_BYTES * root.table.count
+
+
+def graph_bytes(root: RootState) -> int:
     """Estimate the size of a graph's contents from its counts, whether they are mapped or not.
 
     Unused room in chunks does not count, and neither does a heap's share of garbage.
     """
-    size = _NODE_BYTES * root.alive.count + _RELATIONSHIP_BYTES * root.table.count
+    size = counted_bytes(root)
     for column in (*root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()):
         heap, in_heap = column.heap, column.counts[STRING] + column.counts[OBJECT]
-        size += _STORED_CELL_BYTES * column.count
         size += heap.size_bytes * min(in_heap, heap.count - 1) // max(heap.count - 1, 1)
-    size += sum([index.memory_bytes for index in root.schema.shared])
-    size += sum([segment.size for segment in root.changes.segments])
-    return size + root.projections.size_bytes
+    return size + sum([index.memory_bytes for index in root.schema.shared])
 
 
 def copied_bytes(root: RootState, nodes: IntArray, relationships: IntArray) -> int:

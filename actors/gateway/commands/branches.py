@@ -7,7 +7,6 @@ from math import ceil
 from typing import Any, Final
 
 from neo4j.time import DateTime, Duration
-from rayft.actors.rpc.conflict_rows import decode_row
 
 from rayft.actors import formats
 from rayft.actors.databases import changes
@@ -19,6 +18,7 @@ from rayft.actors.gateway.commands.context import Context
 from rayft.actors.gateway.commands.databases import apply_change, if_taken, name_of, request_for
 from rayft.actors.gateway.commands.tables import Table
 from rayft.actors.rpc import requests
+from rayft.actors.rpc.conflict_rows import decode_row
 from rayft.bolt import status as codes
 from rayft.graph.branches import conflicts
 from rayft.graph.cypher.syntax import Parameter

@@ -31,7 +31,6 @@ from rayft.actors.state_machine.room_watch import RoomWatch
 from rayft.graph.errors import LimitError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -186,10 +185,9 @@ class Pipeline:
 
     def _check_quota(self, write: Write) -> None:
         database = self.database
-        if database.record.memory_bytes_max and any(
-            growth_bytes(database.head, part.write_set) for part in write.parts
-        ):
-            database.check_size(database.head)
+        # A standby must take what its source has admitted, whose estimate may differ.
+        if not database.head.changes.following or any(p.write_set.projections for p in write.parts):
+            database.check_size(database.head, [part.write_set for part in write.parts])
 
     def _publish_keys(self, write: Write) -> None:
         database, locks = self.database, self.database.locks

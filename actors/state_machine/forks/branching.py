@@ -15,7 +15,6 @@ from itertools import zip_longest
 from typing import Any, Final, NamedTuple
 
 from msgspec import structs
-from rayft.actors.rpc.conflict_rows import conflict_error, encode_rows
 
 from rayft.actors import formats, limits
 from rayft.actors.databases.branches import decide_branch, expired, find_branch
@@ -36,6 +35,7 @@ from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.failures import no_room
 from rayft.actors.past.states import State
+from rayft.actors.rpc.conflict_rows import conflict_error, encode_rows
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import Request
 from rayft.actors.state_machine import log_commands

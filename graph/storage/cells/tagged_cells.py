@@ -63,6 +63,8 @@ _GARBAGE_SPARE = 4_096
 _GARBAGE_BYTES_MIN = 256 * 1024
 # A stored heap with fewer live bytes is rebuilt even if memory is short.
 _SMALL_HEAP_BYTES = 1024 * 1024
+# So many of a heap's values are read to estimate the size of more.
+_SAMPLE_VALUES = 1_024
 TagArray = npt.NDArray[np.uint8]
 
 
@@ -220,6 +222,22 @@ class TaggedCells:
             self._rebuild_heap(used, retire=True)
         else:  # the garbage that was found stays under suspicion, by half
             self._lost, self._searched_bytes = 0, size - garbage // 2
+
+    def used_heap_bytes(self) -> int:
+        """Estimate the part of the heap that these cells refer to, by a pass over them."""
+        if not self.counts[STRING] + self.counts[OBJECT]:
+            return 0
+        heap = self.heap
+        count, size = heap.filled(), heap.size_bytes
+        is_used = self._used()[1:count] != NULL
+        used, unused = (np.flatnonzero(mask) + 1 for mask in (is_used, ~is_used))
+
+        def sampled(numbers: IntArray) -> int:
+            sample = heap.peek(numbers[:: len(numbers) // _SAMPLE_VALUES + 1]).tolist()
+            return sum(map(value_bytes, sample)) * len(numbers) // max(len(sample), 1)
+
+        # A sample of the fewer values misses less.
+        return sampled(used) if len(used) <= len(unused) else max(size - sampled(unused), 0)
 
     def _used(self) -> TagArray:
         """For each number of the heap, the tag of the cells that have it; NULL if none does."""
