@@ -34,7 +34,7 @@ from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationship
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
 from rayft.graph.cypher.runtime.references import materialise_column
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
-from rayft.graph.errors import CypherArgumentError, GraphError
+from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
 from rayft.graph.restricted.view import restricted, stored_root
@@ -155,10 +155,11 @@ class Transaction:
     @property
     def root(self) -> Root:
         """The graph as the transaction sees it. Pending changes are applied now."""
-        pending, self._pending, self._overlay = self._pending, None, None
-        if pending is not None:
+        self._overlay = None
+        if self._pending is not None:
             self._own_root()
-            self.base.apply(pending, partial=True)
+            self.base.apply(self._pending, partial=True)
+            self._pending = None
         return self.base
 
     @root.setter
@@ -177,10 +178,13 @@ class Transaction:
         Returns None, with nothing done, if the statement is not known to be small, turns out large,
         or fails. ``run`` then runs it, or reports the error. With ``may_wait``, it may call users'
         functions, but is not tried again if it has just been declined.
+
+        Raises:
+            CorruptionError: a stored block cannot be read, and the transaction has failed.
         """
         if may_wait and self._declined is prepared:
             return None
-        return self._generated(prepared, parameters or {}, may_wait=may_wait)
+        return self._small(prepared, parameters or {}, may_wait=may_wait)
 
     def run(
         self,
@@ -195,7 +199,7 @@ class Transaction:
                 while its result is pulled; that changes nothing of the transaction.
         """
         if part[1] == 1 and self._declined is not prepared:
-            small = self._generated(prepared, parameters or {}, may_wait=True)
+            small = self._small(prepared, parameters or {}, may_wait=True)
             if small is not None:
                 return small
         self._declined = None
@@ -263,6 +267,15 @@ class Transaction:
 
     # ----------------------------------------------------------------- generated functions
 
+    def _small(
+        self, prepared: Prepared, parameters: Mapping[str, Any], *, may_wait: bool
+    ) -> Result | None:
+        try:
+            return self._generated(prepared, parameters, may_wait=may_wait)
+        except CorruptionError:
+            self._overlay, self.failed, self.untouched = None, True, True
+            raise
+
     def _generated(
         self, prepared: Prepared, parameters: Mapping[str, Any], *, may_wait: bool
     ) -> Result | None:
@@ -277,6 +290,8 @@ class Transaction:
             return None
         try:
             generated = prepared.shape.executable(self.base).generated
+        except CorruptionError:
+            raise
         except GraphError:
             return None
         if generated is None:
@@ -339,7 +354,9 @@ class Transaction:
             self._own_root()
             try:
                 self.base.apply(write_set, partial=self._explicit)
-            except GraphError:
+            except CorruptionError:
+                raise
+            except GraphError:  # a refusal, which the operators will word
                 return None
         self.write_set.extend(write_set)
         self._counted.append(counters)

@@ -40,7 +40,7 @@ def compact(
 
     Only the thread that may change ``root`` may call it. It ends early when ``goes_on`` is false.
     """
-    changed = False
+    changed, root.savepoint = False, None  # it would keep the old pieces
     for step in _steps(root, 0.0 if thorough else GARBAGE_PART, 0.0 if thorough else STALE_PART):
         step()
         changed = True
@@ -116,7 +116,7 @@ def _make_sparse(root: RootState, own: Callable[[], CellTable[Any]], name: int) 
     try:
         own().make_sparse(name)
     except BaseException:  # a damaged block, when some of the cells have moved
-        root._become_fork_of(before)
+        root.go_back_to(before)
         raise
 
 

@@ -94,11 +94,16 @@ class Reads(RootState):
     # scans and membership
 
     def scan_nodes(self, label: str | None, start: int, limit: int) -> tuple[IntArray, int | None]:
-        """Return up to ``limit`` node ids from ``start`` on, and the next start or None."""
+        """Return up to ``limit`` node ids from ``start`` on, and the next start or None.
+
+        A page before the last is shorter if its nodes have large values.
+        """
         if label is None:
-            return self.alive.scan(start, limit)
+            return self.node_columns.trimmed(*self.alive.scan(start, limit))
         number = self.label_names.ids.get(label)
-        return (_EMPTY, None) if number is None else self.labels_members[number].scan(start, limit)
+        if number is None:
+            return _EMPTY, None
+        return self.node_columns.trimmed(*self.labels_members[number].scan(start, limit))
 
     def some_nodes(self, label: str | None, limit: int) -> IntArray:
         """A sample of at most ``limit`` nodes with ``label``, spread over the whole graph."""
@@ -112,11 +117,11 @@ class Reads(RootState):
     ) -> tuple[IntArray, int | None]:
         """Return up to ``limit`` relationship ids from ``start`` on, and the next start or None."""
         if type is None:
-            return self.table.scan(start, limit)
+            return self.relationship_columns.trimmed(*self.table.scan(start, limit))
         number = self.type_names.ids.get(type)
         if number is None or not self.topology.counts.get(number):
             return _EMPTY, None
-        return self.table.scan(start, limit, number)
+        return self.relationship_columns.trimmed(*self.table.scan(start, limit, number))
 
     def nodes_holding(
         self, label: str | None, key: str, value: int | str

@@ -332,6 +332,10 @@ class Schema:
         by_name = self.by_label if entity == NODE else self.by_type
         return [*dict.fromkeys([index for name in names for index in by_name.get(name, ())])]
 
+    def is_indexed(self, key: str, entity: str) -> bool:
+        """Whether the entries of any index depend on a property."""
+        return (entity, key) in self._by_key or (entity, EVERY) in self._by_key
+
     def concerned(
         self, key: str, entity: str, names_of: Callable[[str, T], Iterable[str]], ids: T
     ) -> Sequence[Index]:

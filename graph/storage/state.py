@@ -8,7 +8,7 @@ roots new epochs: from then on neither owns any piece, and each copies what it w
 from __future__ import annotations
 
 from collections.abc import MutableMapping
-from typing import Self
+from typing import Any, Self
 
 from rayft.graph.storage.adjacency import Topology
 from rayft.graph.storage.bitmaps import Bitmap
@@ -47,6 +47,7 @@ class RootState:
         "projections",
         "ranges",
         "relationship_columns",
+        "savepoint",
         "schema",
         "table",
         "topology",
@@ -75,6 +76,8 @@ class RootState:
         self.projections = _NO_PROJECTIONS
         # Nodes that a transaction half-way has deleted before their relationships.
         self.dangling: tuple[int, ...] = ()
+        # A fork of this root, and the steps that were applied here since (``writes/apply.py``).
+        self.savepoint: tuple[RootState, list[Any]] | None = None
 
     def fork(self) -> Self:
         """Return a copy-on-write copy of this root. Either may be changed from now on."""
@@ -105,6 +108,13 @@ class RootState:
         self.dangling = parent.dangling
         self.epoch = Epoch()
         parent.epoch = Epoch()
+        self.savepoint = parent.savepoint = None
+
+    def go_back_to(self, fork: RootState) -> None:
+        """Take the graph of an earlier fork of this root, but keep what the root's owner sets."""
+        kept = self.database, self.changes, self.projections
+        self._become_fork_of(fork)
+        self.database, self.changes, self.projections = kept
 
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:
         """Add new names to the catalog.

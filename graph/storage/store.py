@@ -88,7 +88,8 @@ class Root(SingleReads):
         ``ConstraintError`` if a key is taken or a node to delete still has relationships,
         ``RequiredPropertyError`` for a property that is missing or of a wrong type,
         ``SchemaError`` for schema that exists already or is missing, ``GraphError`` for a write
-        set that makes no sense (an id used twice, schema and data mixed).
+        set that makes no sense (an id used twice, schema and data mixed), ``CorruptionError`` for
+        a stored block that cannot be read.
         """
         if not write_set.projections:
             return apply(self, write_set, partial)

@@ -68,6 +68,7 @@ __all__ = [
     "Step",
     "WriteSet",
     "checked_values",
+    "names_in",
 ]
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
@@ -475,6 +476,27 @@ class WriteSet:
             _difference(attached, new_nodes),
             _difference(deleted, new_nodes),
         )
+
+
+def names_in(steps: list[Step]) -> tuple[list[str], list[str], list[str]]:
+    """The labels, types and keys that steps need in the catalog, in their order, with repeats."""
+    labels: list[str] = []
+    types: list[str] = []
+    keys: list[str] = []
+    for step in steps:
+        if isinstance(
+            step, (NodeValue, SetNodeProperty, RelationshipValue, SetRelationshipProperty)
+        ):
+            keys.append(step.key)
+        elif isinstance(step, (NewNode, CreateNodes)):
+            labels += step.labels
+            keys += step.properties
+        elif isinstance(step, (NewRelationship, CreateRelationships)):
+            types.append(step.type)
+            keys += step.properties
+        elif isinstance(step, (LabelAdded, AddLabel)):
+            labels.append(step.label)
+    return labels, types, keys
 
 
 def _too_many_steps() -> LimitError:

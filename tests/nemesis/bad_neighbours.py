@@ -263,6 +263,29 @@ class Neighbours:
             time.sleep(0.5)
         return how
 
+    def rare_keys(self) -> str:
+        self.run("UNWIND range(1, 80000) AS i CREATE (:Daily {id: i})")
+        self.run("MATCH (p:Daily) SET p['day' + p.id % 1000] = p.id")
+        assert self._count("(p:Daily) WHERE p.day7 > 0") == 80
+        self.run("MATCH (p:Daily) DELETE p")
+        return "1,000 keys on 80,000 nodes"
+
+    def wide_node(self) -> str:
+        self.run("CREATE (n:Wide) SET n = $map", map={f"key{i}": f"{i}" for i in range(30_000)})
+        assert self.run("MATCH (n:Wide) RETURN size(keys(n))") == [[30_000]]
+        self.run("MATCH (n:Wide) DELETE n")
+        return "30,000 keys"
+
+    def large_texts(self) -> str:
+        load = "UNWIND range($first, $first + 49) AS i CREATE (:Text {text: $pad + i})"
+        for first in range(0, 2_000, 50):  # with the driver's retries
+            self._driver.execute_query(load, first=first, pad="x" * 100_000)
+        for command, name in (("backup", "texts.backup"), ("export", "texts.jsonl")):
+            status, said = self.command(command, str(self._cluster.place.path / name))
+            assert status == 0, said
+        self.run("MATCH (n:Text) DELETE n")
+        return "2,000 texts of 100 kB, backed up and exported"
+
     def bulk_create(self) -> str:
         self.run("CREATE CONSTRAINT FOR (p:Person) REQUIRE p.id IS UNIQUE")
         rows = f"UNWIND range(1, {self._sizes.nodes}) AS i"
@@ -368,6 +391,9 @@ TURNS = (
     "backup_and_restart_at_the_limit",
     "restore_beyond_the_cap",
     "delete_at_the_limit",
+    "rare_keys",
+    "wide_node",
+    "large_texts",
     "bulk_create",
     "bulk_set",
     "bulk_merge",

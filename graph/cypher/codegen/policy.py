@@ -23,7 +23,7 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.procedures.procedures import Procedures
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.single.overlay import NeedsRootError
 
 __all__ = ["ADAPTIVE", "ALWAYS", "GIVEN_UP", "NEVER", "Generated", "Policy", "break_even_steps"]
@@ -138,6 +138,8 @@ class Generated:
         try:
             run.check_limits()
             columns = self._program.function(run, graph, parameters)
+        except CorruptionError:  # the operators would meet the same block
+            raise
         except GIVEN_UP:
             self._balance = max(self._balance - run.steps, -_BALANCE_RUNS * steps_max)
             return None

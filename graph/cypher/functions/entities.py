@@ -14,13 +14,16 @@ from rayft.graph.cypher.functions.definition import (
     VectorImplementation,
     wrong_type,
 )
-from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
 from rayft.graph.values import Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["FAMILY"]
+
+# The keys of fewer entities are sooner read one by one.
+_KEYS_ROWS_MIN = 32
 
 FAMILY = Family()
 FAMILY.describe(
@@ -160,7 +163,23 @@ def properties(context: Context, value: Any) -> dict[str, Any] | None:
     return properties_of(value, context)
 
 
-@FAMILY.add("keys", 1, needs_context=True)
+def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    """The vectorized ``keys()``, which reads no value. Rows of one entity share their list."""
+    vector = arguments[0]
+    is_entities = vector.kind in (Kind.NODE, Kind.RELATIONSHIP) and vector.valid is None
+    if not is_entities or len(vector) != length or length < _KEYS_ROWS_MIN:
+        return None
+    ids, places = np.unique(vector.data, return_inverse=True)
+    lists: list[list[str]] = [[] for _ in range(len(ids))]
+    for key, rows in context.root.keys_held(ids, of_nodes=vector.kind is Kind.NODE):
+        for row in rows.tolist():
+            lists[row].append(key)
+    if context.check_deleted and not all(lists):
+        return None
+    return Vector.objects(counted(lists, context)).take(places)
+
+
+@FAMILY.add("keys", 1, needs_context=True, vector=_keys)
 def keys(context: Context, value: Any) -> list[str]:
     return list(properties_of(value, context) or ())
 

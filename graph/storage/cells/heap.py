@@ -36,6 +36,8 @@ __all__ = ["Heap", "HeapBlocks", "ObjectArray", "unpacked", "value_bytes"]
 
 # What a value takes in a heap besides its contents: its object, and its place in the dictionary.
 _ENTRY_BYTES = 150
+# A batch of rows with smaller values than this takes at most 64 MiB.
+_LARGE_BYTES = 8 * 1024
 # Shorter lists of floats take no less as arrays.
 _PACKED_MIN = 8
 # The interpreter lock is given up between slices of this many objects when a heap grows.
@@ -77,6 +79,7 @@ class Heap:
         "adopted",
         "codes",
         "count",
+        "has_large",
         "packs",
         "retired",
         "size_bytes",
@@ -94,6 +97,7 @@ class Heap:
         self.count = 1
         self._entered = 0  # how often strings were added: raised when ``codes`` has them
         self.packs = False  # whether some values are packed lists
+        self.has_large = False  # whether some of the values that are read from blocks are large
         self.size_bytes = 0  # an estimate
         self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
         self.written = self.adopted = HeapBlocks()
@@ -145,6 +149,7 @@ class Heap:
                 self.codes = codes
             self._first, self._objects, self.values = first, objects, values
             self.adopted = blocks
+            self.has_large = any(page.size > _LARGE_BYTES * page.count for page in blocks.pages)
 
     def string(self, text: str) -> int:
         """Return the heap number of a string, adding the string if it is new."""

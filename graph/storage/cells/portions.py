@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterator
 from itertools import pairwise
-from operator import length_hint
+from operator import attrgetter, length_hint
 from typing import Any
 
 import numpy as np
@@ -17,6 +18,8 @@ __all__ = ["PORTION_BYTES", "peeked", "portions", "sizes_of"]
 # A portion ends with the value that makes it larger than this.
 PORTION_BYTES = 2 * 1024 * 1024
 
+_FIRST = attrgetter("first")
+
 
 def sizes_of(heap: Heap, numbers: IntArray) -> IntArray:
     """Estimate the bytes of some values. Number 0 has none.
@@ -24,10 +27,14 @@ def sizes_of(heap: Heap, numbers: IntArray) -> IntArray:
     A stored value counts as the average of its page, and any other as its length.
     """
     blocks, sizes = heap.adopted, np.zeros(len(numbers), dtype=np.int64)
-    if blocks.pages:
-        firsts = np.array([page.first for page in blocks.pages])
-        averages = np.array([0, *[page.size // page.count for page in blocks.pages]])
-        sizes = averages[firsts.searchsorted(numbers, "right")]
+    if blocks.pages and len(numbers):
+        # Only the pages between the least and the greatest number are looked at.
+        low, high = (
+            bisect_right(blocks.pages, n, key=_FIRST) for n in (numbers.min(), numbers.max())
+        )
+        pages = blocks.pages[max(low - 1, 0) : high]
+        averages = np.array([0, *[page.size // page.count for page in pages]])
+        sizes = averages[np.searchsorted(list(map(_FIRST, pages)), numbers, "right")]
     if len(rows := np.flatnonzero(numbers >= blocks.count)):
         lengths = map(length_hint, heap.peek(numbers[rows]).tolist())
         sizes[rows] = np.fromiter(lengths, np.int64, len(rows))

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
 from operator import itemgetter
 from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.cells.portions import sizes_of
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import CellTable, by_row
 from rayft.graph.storage.cells.tagged_cells import (
@@ -26,6 +27,11 @@ from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Properties", "SparseColumn"]
+
+# A page of a scan ends with the entity that makes its large values exceed this.
+_PAGE_BYTES = 8 * 1024 * 1024
+# Up to so many columns are sooner all looked at than those of some chunks are found.
+_FEW_COLUMNS = 256
 
 _NO_VALUES = Column(Epoch())  # no root has its epoch, so it is never written to
 
@@ -49,6 +55,30 @@ class Properties(CellTable[Column]):
     def heap_owners(self) -> list[TaggedCells]:
         """The parts of the table that have a heap each."""
         return [*self.arrays.values(), self.sparse]
+
+    def trimmed(self, ids: IntArray, end: int | None) -> tuple[IntArray, int | None]:
+        """Shorten a page of a scan if its stored values would take much memory when decoded."""
+        columns: Iterable[Column] = (
+            self.arrays.values()
+            if len(self.arrays) <= _FEW_COLUMNS
+            else (
+                self.arrays[key] for key in {k for keys, _ in self._dense_groups(ids) for k in keys}
+            )
+        )
+        large = [column for column in columns if column.heap.has_large]
+        if len(ids) < 2 or not (large or self.sparse.heap.has_large):
+            return ids, end
+        sizes = np.zeros(len(ids), dtype=np.int64)
+        for column in large:
+            tags, cells = column.gather(ids)
+            rows = np.flatnonzero(tags >= STRING)
+            sizes[rows] += sizes_of(column.heap, cells[rows])
+        for rows, _, tags, cells in self.sparse.rows(ids) if self.sparse.heap.has_large else ():
+            np.add.at(
+                sizes, rows[tags >= STRING], sizes_of(self.sparse.heap, cells[tags >= STRING])
+            )
+        count = int(sizes.cumsum().searchsorted(_PAGE_BYTES)) + 1
+        return (ids, end) if count >= len(ids) else (ids[:count], ids.item(count))
 
     def of_one(self, owner: int, texts: Sequence[str]) -> dict[str, Any]:
         """All properties of one entity in the order of the catalog, which has the keys' texts."""

@@ -149,6 +149,23 @@ class CellTable(Generic[Dense]):
         size = len(dense) * self.arrays[dense[0]].chunk_bytes if dense else 0
         return size + (0 if chunk is None else CELL_BYTES * chunk.size)
 
+    def idle_bytes(self, name: int | None, ids: IntArray) -> int:
+        """Estimate what the arrays take for other ids, which a write to ``ids`` brings to the heap.
+
+        Those are new chunks, and copies of stored ones. The name is None if it is new.
+        """
+        if len(ids) <= _FEW_CELLS:
+            return 0
+        array = None if name is None else self.arrays.get(name)
+        if array is None and len(ids) < DENSE_CELLS_MIN:
+            return 0
+        array, numbers = array or self.new_array(self.epoch), distinct(ids >> CHUNK_BITS).tolist()
+        each = min(len(ids) // len(numbers), CHUNK_IDS)
+        is_frequent = each >= DENSE_CELLS_MIN or array.count > DENSE_CELLS_MIN * len(array.chunks)
+        chunks = map(array.chunks.get, numbers)
+        count = sum([is_frequent if one is None else one.extent is not None for one in chunks])
+        return count * array.chunk_bytes * (CHUNK_IDS - each) // CHUNK_IDS
+
     # writes (by the root that owns this table's epoch)
 
     def own_array(self, name: int) -> Dense:

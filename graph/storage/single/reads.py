@@ -27,6 +27,7 @@ OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 # Up to this many relationships of a node are looked through without a look at the other end.
 _FEW_RELATIONSHIPS = 32
 _FIRST_PAGE_ROWS = 64
+_PAGE_ROWS_MAX = 16_384
 
 
 def _no_value(owner: int) -> None:
@@ -113,7 +114,7 @@ class SingleReads(IndexReads):
         while start is not None:
             ids, start = self.scan_nodes(label, start, page)
             yield from ids.tolist()
-            page *= 4
+            page = min(4 * page, _PAGE_ROWS_MAX)
 
     def _between(
         self, direction: str, types: Selection, source: int, target: int

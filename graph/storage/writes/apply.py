@@ -4,6 +4,11 @@
 nothing. Everything here is a function of the root's contents and the write set: no clock, no
 randomness, no iteration over sets, no hash order. The change of one entity is applied by
 ``apply_entities.py``, with the same result as an operation of one row would have here.
+
+A valid write set can still fail half-way, at a block that cannot be read. The root then goes back
+to its *savepoint*, a fork from before. After a fork each piece is copied at its next write, which
+would double the cost of a small write set. So consecutive small ones share a savepoint, and are
+applied to it again after a failure. They then find the blocks loaded that they have read before.
 """
 
 from __future__ import annotations
@@ -25,6 +30,7 @@ from rayft.graph.storage.index.upkeep import (
     update_entries,
 )
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.storage.state import RootState
 from rayft.graph.storage.write_set import (
     AddLabel,
     Counters,
@@ -36,6 +42,7 @@ from rayft.graph.storage.write_set import (
     SetNodeProperty,
     SetRelationshipProperty,
     WriteSet,
+    names_in,
 )
 from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_on
 from rayft.graph.storage.writes.entity_changes import (
@@ -46,6 +53,7 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.writes.entity_checks import surely_valid
+from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_many_keys
 from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import dangling, validate
@@ -53,17 +61,26 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply"]
 
+# So many changes of single entities may share one savepoint.
+_REDONE_STEPS_MAX = 256
+
 
 def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     """Change ``root`` as the write set says, or raise and change nothing.
 
     ``partial`` says that more of the transaction follows, which may complete what is created here.
-    Raises ``ConflictError``, ``ConstraintError``, ``SchemaError`` or ``GraphError``.
+    Raises ``ConflictError``, ``ConstraintError``, ``SchemaError``, ``CorruptionError`` or
+    ``GraphError``.
     """
     counters = Counters()
     changes = write_set.entity_changes
     if changes is None and write_set.has_schema:
-        apply_schema(root, write_set, counters)
+        unchanged = root.fork()
+        try:
+            apply_schema(root, write_set, counters)
+        except BaseException:
+            root.go_back_to(unchanged)
+            raise
         return counters
     split = write_set
     if changes is None:
@@ -72,16 +89,43 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     if changes is None or not surely_valid(root, changes, partial):
         validate(root, write_set, partial)
     steps = split.steps
-    if not _names_are_known(root, steps):
-        _enter_names(root, steps)
-    for step in steps:
-        _APPLIERS[type(step)](root, step, counters)
-    if partial or root.schema.shared:
-        shrinks = not _CREATIONS.issuperset(map(type, steps))
-        if partial and shrinks:
-            root.dangling = dangling(root, write_set)
-        sweep_indexes(root, shrinks)
+    is_small = changes is not None and len(steps) <= _REDONE_STEPS_MAX
+    saved, done = (is_small and root.savepoint) or (root.fork(), [])
+    before = root.schema, root.dangling, root.next_node_id, root.next_relationship_id
+    try:
+        _apply_steps(root, steps, counters)
+        if partial or root.schema.shared:
+            shrinks = not _CREATIONS.issuperset(map(type, steps))
+            if partial and shrinks:
+                root.dangling = dangling(root, write_set)
+            sweep_indexes(root, shrinks)
+    except BaseException:
+        _redo(root, saved, done)
+        root.schema, root.dangling, root.next_node_id, root.next_relationship_id = before
+        raise
+    if is_small:
+        done += steps
+        root.savepoint = (saved, done) if len(done) < _REDONE_STEPS_MAX else None
     return counters
+
+
+def _apply_steps(root: IndexReads, steps: list[Any], counters: Counters) -> None:
+    if not _names_are_known(root, steps):
+        root.add_names(*names_in(steps))
+    for step in with_many_keys(root, steps):
+        _APPLIERS[type(step)](root, step, counters)
+
+
+def _redo(root: IndexReads, saved: RootState, done: list[Any]) -> None:
+    """Take a root back to its savepoint, and apply the steps again that had succeeded since."""
+    root.go_back_to(saved)
+    try:
+        _apply_steps(root, done, Counters())
+    except BaseException:
+        # The root lacks writes that it has accepted, so nobody may read, fork or store it.
+        del root.alive, root.table, root.topology, root.ranges
+        del root.labels_members, root.node_columns, root.relationship_columns
+        raise
 
 
 def _names_are_known(root: IndexReads, steps: list[Any]) -> bool:
@@ -100,25 +144,6 @@ def _names_are_known(root: IndexReads, steps: list[Any]) -> bool:
         if not known:
             return False
     return True
-
-
-def _enter_names(root: IndexReads, steps: list[Any]) -> None:
-    """Give catalog numbers to new names, in the order in which the steps mention them."""
-    labels: list[str] = []
-    types: list[str] = []
-    keys: list[str] = []
-    for step in steps:
-        if type(step) in _SETTINGS:
-            keys.append(step.key)
-        elif isinstance(step, (NewNode, CreateNodes)):
-            labels += step.labels
-            keys += step.properties
-        elif isinstance(step, (NewRelationship, CreateRelationships)):
-            types.append(step.type)
-            keys += step.properties
-        elif type(step) in _LABELLINGS:
-            labels.append(step.label)
-    root.add_names(labels, types, keys)
 
 
 # nodes
@@ -293,6 +318,7 @@ _APPLIERS: dict[type, Callable[[IndexReads, Any, Counters], None]] = {
     RemoveLabel: _remove_label,
     DeleteNodes: _delete_nodes,
     DeleteRelationships: _delete_relationships,
+    ManyKeys: set_many_keys,
     **ENTITY_APPLIERS,
 }
 _CREATIONS = frozenset([CreateNodes, CreateRelationships, NewNode, NewRelationship])
