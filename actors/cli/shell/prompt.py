@@ -27,7 +27,7 @@ from rayft.graph.cypher.parser.scripts import ScriptReader, split_script
 __all__ = ["converse"]
 
 HISTORY: Final = Path("~/.rayft/shell_history")
-_LEAVING: Final = ("exit", "quit", "bye")
+_HABITS: Final = {"exit": ":exit", "quit": ":exit", "bye": ":exit", "help": ":help", "?": ":help"}
 
 
 def converse(session: ShellSession) -> None:
@@ -67,8 +67,7 @@ def converse(session: ShellSession) -> None:
 
 
 def _run(session: ShellSession, text: str) -> None:
-    if text.strip().rstrip(";").lower() in _LEAVING:
-        raise EndOfShell
+    text = _with_colon(text)
     reader = ScriptReader()
     for statement in (*reader.feed(text), *reader.finish()):
         try:
@@ -82,9 +81,14 @@ def _run(session: ShellSession, text: str) -> None:
             return
 
 
+def _with_colon(text: str) -> str:
+    """The command for a word that people type out of habit; other text as it is."""
+    return _HABITS.get(text.strip().rstrip(";").lower(), text)
+
+
 def is_complete(text: str) -> bool:
     """Whether Enter runs the text: it is a command, or its last statement has its semicolon."""
-    if not text.strip() or text.strip().lower() in _LEAVING:
+    if not text.strip() or _with_colon(text) != text:
         return True
     reader = ScriptReader()
     for _ in reader.feed(text):

@@ -11,6 +11,7 @@ import re
 import time
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
+from functools import cache
 from pathlib import Path
 from typing import Any, Final
 from uuid import uuid4
@@ -19,6 +20,7 @@ import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Failed, Unknown
+from rayft.actors.cli.shell.completion import read_schema
 from rayft.actors.cli.shell.interruption import Interrupted, Interruption
 from rayft.actors.cli.shell.output import FORMATS, Row
 from rayft.actors.cli.shell.summaries import summary_lines
@@ -36,6 +38,15 @@ FETCH_ROWS: Final = 1_000
 SOURCES_DEPTH_MAX: Final = 20  # scripts that run scripts
 _PIECE_CHARS: Final = 1 << 16
 _USE_DATABASE: Final = re.compile(r"\s*USE\s+DATABASE\s+([^\s;]+)[\s;]*", re.IGNORECASE)
+_USE_ALONE: Final = re.compile(r"\s*USE\s+([^\s;]+)[\s;]*", re.IGNORECASE)
+_SCHEMA: Final = (
+    "CALL db.schema.nodeTypeProperties() YIELD nodeLabels, propertyName "
+    "RETURN nodeLabels AS labels, collect(propertyName) AS properties",
+    "CALL db.schema.relTypeProperties() YIELD relType, propertyName "
+    "RETURN relType AS type, collect(propertyName) AS properties",
+    "SHOW INDEXES YIELD name AS index, type, labelsOrTypes, properties, state",
+    "SHOW CONSTRAINTS YIELD name AS constraint, type, labelsOrTypes, properties",
+)
 
 COMMANDS: Final = {
     ":begin": "begin a transaction",
@@ -44,6 +55,7 @@ COMMANDS: Final = {
     ":param": ":param x => 1 + 2 sets the parameter $x; :param {x: 1, y: 2} sets several; "
     ":param clear forgets all",
     ":params": "show the parameters",
+    ":schema": "show the labels, relationship types, indexes and constraints",
     ":source": ":source FILE runs a script",
     ":use": ":use NAME changes the database, :use neo4j@trial goes to a branch, and "
     ":use neo4j@2026-12-26T14:05:00Z to the past; without a name, to your home database",
@@ -93,6 +105,9 @@ class ShellSession:
                 self._command(statement.text)
             elif name := _database_switched_to(statement.text):
                 self._use(name)
+            elif alone := _USE_ALONE.fullmatch(statement.text):
+                self._spoil()
+                raise Failed(f"USE needs a query behind it. To switch, type :use {alone[1]}")
             else:
                 self._query(statement.text)
         except (Neo4jError, DriverError, Interrupted) as error:
@@ -141,7 +156,8 @@ class ShellSession:
         self.schema_changed |= counters.contains_updates or counters.contains_system_updates
         if self.chatty:
             seconds = time.monotonic() - begun
-            for line in summary_lines(summary, count[0] if columns else None, seconds):
+            schema = cache(lambda: read_schema(self.driver, summary.database))
+            for line in summary_lines(summary, count[0] if columns else None, seconds, schema):
                 self.echo(line)
 
     def _print(self, columns: Iterable[str], rows: Iterable[Row]) -> None:
@@ -171,10 +187,13 @@ class ShellSession:
             )
         return self._session
 
-    def _failure(self, error: Exception) -> Failed | Unknown:
+    def _spoil(self) -> None:
         if self._transaction is not None:
             self._rollback()
             self._spoilt = True
+
+    def _failure(self, error: Exception) -> Failed | Unknown:
+        self._spoil()
         if isinstance(error, Interrupted):
             return Failed("The query was ended by Ctrl-C.")
         if isinstance(error, Neo4jError):
@@ -205,6 +224,9 @@ class ShellSession:
                 self._rollback()
             case ":param" | ":params":
                 self._parameter(rest)
+            case ":schema":
+                for query in _SCHEMA:
+                    self._query(query)
             case ":source":
                 self._source(rest)
             case ":use":

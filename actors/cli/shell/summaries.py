@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import difflib
+import re
+from collections.abc import Callable, Iterator
 from typing import Final
 
 import neo4j
 
+from rayft.actors.cli.shell.completion import Schema
+from rayft.graph.cypher.literals import CONTROLS, cypher_name
+
 __all__ = ["summary_lines"]
 
+_UNKNOWN: Final = re.compile(r"no (?:relationship |property )?(label|type|key) `(.*)` in the graph")
 # Counters of the driver: verb, one, several.
 _CHANGES: Final = {
     "nodes_created": ("created", "node", "nodes"),
@@ -25,7 +31,9 @@ _CHANGES: Final = {
 }
 
 
-def summary_lines(summary: neo4j.ResultSummary, rows: int | None, seconds: float) -> Iterator[str]:
+def summary_lines(
+    summary: neo4j.ResultSummary, rows: int | None, seconds: float, schema: Callable[[], Schema]
+) -> Iterator[str]:
     """The lines below a result. ``rows`` is ``None`` if the statement has no columns."""
     plan = summary.profile or summary.plan
     if plan:
@@ -33,7 +41,8 @@ def summary_lines(summary: neo4j.ResultSummary, rows: int | None, seconds: float
         if text:
             yield str(text)
     for notification in summary.summary_notifications:
-        yield f"note: {notification.description or notification.title}"
+        note = notification.description or notification.title
+        yield f"note: {note}{_nearest_name(note, schema)}"
     parts = [] if rows is None else [f"{rows:,} row{'' if rows == 1 else 's'}"]
     for name, (verb, one, several) in _CHANGES.items():
         count = getattr(summary.counters, name)
@@ -41,3 +50,12 @@ def summary_lines(summary: neo4j.ResultSummary, rows: int | None, seconds: float
             parts.append(f"{verb} {count:,} {one if count == 1 else several}")
     took = f"{seconds * 1000:.0f} ms" if seconds < 10 else f"{seconds:.1f} s"
     yield f"{', '.join(parts) or 'done'} ({took})"
+
+
+def _nearest_name(note: str, schema: Callable[[], Schema]) -> str:
+    """A sentence that offers a name in place of the unknown one in a note; empty for none."""
+    if not (unknown := _UNKNOWN.search(note)):
+        return ""
+    names = {name.lower(): name for name in getattr(schema(), f"{unknown[1]}s")}
+    near = difflib.get_close_matches(unknown[2].lower(), names, n=1)
+    return f" Did you mean {cypher_name(names[near[0]]).translate(CONTROLS)}?" if near else ""

@@ -1,0 +1,37 @@
+"""The shell answers what people type out of habit."""
+
+from __future__ import annotations
+
+import neo4j
+import pytest
+
+import rayft
+from rayft.actors.cli.shell.prompt import _run, is_complete
+from rayft.actors.cli.shell.session import ShellSession
+
+
+@pytest.fixture(scope="module")
+def session():
+    with rayft.open() as db, neo4j.GraphDatabase.driver(db.serve()) as driver:
+        db.query("CREATE (:Person {name: 'Ada'})-[:KNOWS {since: 1833}]->()")
+        db.query("CREATE CONSTRAINT one_name FOR (p:Person) REQUIRE p.name IS UNIQUE")
+        shell = ShellSession(driver, print, "plain", chatty=True)
+        yield shell
+        shell.close()
+
+
+@pytest.mark.parametrize(
+    ("typed", "parts"),
+    [
+        ("help", [":schema"]),
+        (":schema", ["Person", "KNOWS", "since", "UNIQUE"]),
+        ("USE movies;", ["type :use movies"]),
+        ("MATCH (p:Persn)-[:knows]->() RETURN p.nme;", ["mean Person?", "mean KNOWS?", "n name?"]),
+        ("MATCH (p:Volcano) RETURN p;", ["misspelled?\n"]),
+    ],
+)
+def test_what_is_typed(session, capsys, typed, parts) -> None:
+    assert is_complete(typed)
+    _run(session, typed)
+    said = "".join(capsys.readouterr())
+    assert [part for part in parts if part not in said] == [], said
