@@ -40,6 +40,7 @@ __all__ = [
     "address_option",
     "cluster_option",
     "connected",
+    "credentials",
     "driver_with",
     "new_driver",
     "note_other_databases",
@@ -206,7 +207,7 @@ def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]
 
 def new_driver(address: str) -> neo4j.Driver:
     """A driver with this command's login. It connects when it is first used."""
-    return driver_with(address, _credentials())
+    return driver_with(address, credentials())
 
 
 def driver_with(address: str, login: tuple[str, str] | None) -> neo4j.Driver:
@@ -242,7 +243,7 @@ def _url(address: str) -> str:
     return address if "://" in address else f"bolt://{address}"
 
 
-def _credentials() -> tuple[str, str] | None:
+def credentials() -> tuple[str, str] | None:
     """The login from the options, the environment or the terminal; ``None`` for none."""
     meta = click.get_current_context().meta
     keys = ("username", "password_file", "password")

@@ -10,16 +10,22 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import IO, Final
 
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.cli.command_client import Failed, cluster_option, connected, note_other_databases
+from rayft.actors.cli.command_client import (
+    Failed,
+    cluster_option,
+    connected,
+    credentials,
+    note_other_databases,
+)
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.client.public_names import RayftError, Record, connect
 from rayft.actors.transfer.cypher_writer import CypherWriter
-from rayft.actors.transfer.driver_values import with_local_times
 from rayft.actors.transfer.entities import FileProblem, GraphWriter
 from rayft.actors.transfer.exporter import GraphReader, one_state
 from rayft.actors.transfer.graphml import GraphMLWriter
@@ -94,15 +100,14 @@ def _export(
         if not database and not query:
             note_other_databases(driver, "exported", "--database")
         try:
-            with one_state(driver, database) as transaction, _new(target, force) as new:
+            with _new(target, force) as new:
                 if query:
-                    result = transaction.run(query)
-                    count = write_rows(new, form, result.keys(), map(_values, result), raw=raw)
-                    said = f"{count:,} rows"
+                    said = f"{_write_result(address, database, query, form, new, raw):,} rows"
                 else:
-                    said = _write_graph(GraphReader(transaction), form, new, raw)
-        except FileProblem as error:
-            raise Failed(f"{error}. Nothing was exported.") from None
+                    with one_state(driver, database) as transaction:
+                        said = _write_graph(GraphReader(transaction), form, new, raw)
+        except (FileProblem, RayftError) as error:
+            raise Failed(f"{str(error).rstrip('.')}. Nothing was exported.") from None
         except Neo4jError as error:
             raise Failed(f"{str(error.message).rstrip('.')}. Nothing was exported.") from None
         except DriverError as error:
@@ -111,8 +116,16 @@ def _export(
         click.echo(f"{target}: {said}")
 
 
-def _values(record: Any) -> list[Any]:
-    return list(with_local_times(record.values()))
+def _write_result(
+    address: str, database: str | None, query: str, form: str, path: Path, raw: bool
+) -> int:
+    """Write a query's rows. The handle gets them by columns, which the driver cannot."""
+    with (
+        connect(address, auth=credentials(), database=database) as db,
+        db.transaction(read=True) as transaction,
+    ):
+        result = transaction.query(query)
+        return write_rows(path, form, result.keys(), map(Record.values, result), raw=raw)
 
 
 def _write_graph(reader: GraphReader, form: str, path: Path, raw: bool) -> str:

@@ -39,8 +39,9 @@ def _write(
             file.write(f"{line}\n")
             count += 1
         return count - 1
+    encode = json.JSONEncoder(ensure_ascii=False).encode
     for row in rows:
         record = {name: json_value(value) for name, value in zip(columns, row, strict=True)}
-        file.write(json.dumps(record, ensure_ascii=False) + "\n")
+        file.write(encode(record) + "\n")
         count += 1
     return count

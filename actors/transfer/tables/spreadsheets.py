@@ -10,6 +10,7 @@ from __future__ import annotations
 import csv
 import io
 import json
+import math
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
@@ -53,10 +54,12 @@ def csv_lines(
 
 
 def _cell(value: Any, guard: Callable[[str], str]) -> Any:
-    if value is None or isinstance(value, (int, float)):
-        return shown(value) if value is not None else ""
     if isinstance(value, str):
         return guard(value)
+    if value is None or type(value) is int or (type(value) is float and math.isfinite(value)):
+        return value
+    if isinstance(value, (bool, float)):
+        return shown(value)
     plain = json_value(value)
     text = plain if isinstance(plain, str) else json.dumps(plain, ensure_ascii=False)
     return text if text[:1] in "{[" else guard(text)
