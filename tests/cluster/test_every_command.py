@@ -6,12 +6,14 @@ import json
 import sys
 
 import pytest
-import yaml
 from running import ROOT, Cluster, Command, Place, eventually, free_ports, new_place
 
 from rayft.actors.cli.main import SUBCOMMANDS
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow, pytest.mark.timeout(900)]
+
+# That script also runs tests/hosts/test_ray_up.py, which has these.
+ON_HOSTS = {"config", "check", "keep", "start-workers", "stop-workers"}
 
 
 class Terminal:
@@ -40,8 +42,7 @@ def test_every_subcommand() -> None:
         cluster.stop()
         identity = json.loads((place.data / "server_1" / "identity.json").read_text())
         run(f"recover data/server_1 --yes-lose-data {identity['cluster_id']}")
-        prepare_hosts(run)
-        assert run.used == SUBCOMMANDS.keys() - {"keep"}  # start runs it
+        assert run.used == SUBCOMMANDS.keys() - ON_HOSTS
 
 
 def work_with_data(run: Terminal) -> None:
@@ -78,13 +79,3 @@ def change_members(run: Terminal) -> None:
     run("add-server 4 127.0.0.1:7004 --wait")
     run("replace-server 4 5 127.0.0.1:7005 --wait")
     run("remove-server 5")
-
-
-def prepare_hosts(run: Terminal) -> None:
-    """As far as that goes without ssh. ``tests/hosts`` has the rest."""
-    run("config coordination.json --installed")
-    launcher = yaml.safe_load((run.place.path / "cluster.yaml").read_text())
-    assert launcher["provider"]["head_ip"] == "127.0.0.1"
-    run("start-workers cluster.yaml")
-    run("stop-workers cluster.yaml")
-    assert "absent.yaml" in run("check absent.yaml", status=2)
