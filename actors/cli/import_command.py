@@ -203,16 +203,11 @@ def _failures() -> Iterator[None]:
 
 
 def _options(flags: dict[str, Any]) -> Options:
-    for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
-        for text in flags[name]:
-            if "=" not in text:
-                raise click.UsageError(f"--{name} takes {form}, not {text!r}")
-    for name in ("delimiter", "array_delimiter"):
-        flags[name] = {"\\t": "\t", "TAB": "\t"}.get(flags[name], flags[name])
-        if len(flags[name]) > 1:
-            raise click.UsageError(f"--{name.replace('_', '-')} takes one character")
     given = {field.name: flags[field.name] for field in fields(Options)}
-    return Options(**{name: value for name, value in given.items() if value})
+    try:
+        return Options(**{name: value for name, value in given.items() if value}).checked()
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
 
 
 def _source_address(

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import json
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -58,7 +58,6 @@ class Exchange(asyncio.Protocol):
         self._writable = asyncio.Event()
         self._writable.set()
         self._task: asyncio.Task[None] | None = None
-        self._takes_body = False  # until then little is read of it
         self.method = self.path = ""
         self._headers: dict[str, str] = {}
 
@@ -75,28 +74,30 @@ class Exchange(asyncio.Protocol):
 
     async def body(self) -> bytes:
         """Read the whole request body. Raises ``Refused`` if it is too long or does not arrive."""
-        pieces: list[bytes] = []
+        remedy = "Send the parameters in several requests."
+        return b"".join([piece async for piece in self.pieces(limits.HTTP_BODY_BYTES_MAX, remedy)])
+
+    async def pieces(self, bytes_max: int, remedy: str) -> AsyncIterator[bytes]:
+        """Yield the request body as it arrives. Raises ``Refused`` as ``body`` does."""
         size = 0
-        self._takes_body = True
         if self._http.they_are_waiting_for_100_continue:
             self._write(h11.InformationalResponse(status_code=100, headers=[]))
-        try:
-            async with asyncio.timeout(limits.HTTP_BODY_SECONDS_MAX):
-                while isinstance(event := await self._next(), h11.Data):
-                    size += len(event.data)
-                    if size > limits.HTTP_BODY_BYTES_MAX:
-                        raise Refused(
-                            413,
-                            "Neo.ClientError.Request.Invalid",
-                            f"The body is longer than {limits.HTTP_BODY_BYTES_MAX} bytes. Send "
-                            "the parameters in several requests.",
-                        )
-                    pieces.append(bytes(event.data))
-        except TimeoutError:
-            raise Refused(
-                408, "Neo.ClientError.Request.Invalid", "The body did not arrive in time."
-            ) from None
-        return b"".join(pieces)
+        seconds = limits.HTTP_BODY_SECONDS_MAX * bytes_max / limits.HTTP_BODY_BYTES_MAX
+        deadline = asyncio.get_running_loop().time() + seconds
+        while True:
+            try:
+                async with asyncio.timeout_at(deadline):
+                    event = await self._next()
+            except TimeoutError:
+                late = "The body did not arrive in time."
+                raise Refused(408, "Neo.ClientError.Request.Invalid", late) from None
+            if not isinstance(event, h11.Data):
+                return
+            size += len(event.data)
+            if size > bytes_max:
+                message = f"The body is longer than {bytes_max} bytes. {remedy}"
+                raise Refused(413, "Neo.ClientError.Request.Invalid", message)
+            yield bytes(event.data)
 
     def start(self, status: int, headers: Mapping[str, str]) -> None:
         """Send the response's status and headers."""
@@ -131,8 +132,7 @@ class Exchange(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         if self._http.their_state in (h11.IDLE, h11.SEND_BODY):
             self._http.receive_data(data)
-            if not self._takes_body:
-                self._transport.pause_reading()
+            self._transport.pause_reading()  # until the handler wants more
             self._arrived.set()
 
     def eof_received(self) -> bool:

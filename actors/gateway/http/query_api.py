@@ -35,11 +35,14 @@ from rayft.actors.gateway.http.exchange import Exchange, Refused
 from rayft.actors.gateway.http.open_transactions import OpenTransaction, OpenTransactions
 from rayft.actors.gateway.http.origins import Origins
 from rayft.actors.gateway.http.query_body import QueryBody, read_body
+from rayft.actors.gateway.http.uploads import Uploads
 from rayft.bolt import status as codes
 
 __all__ = ["QueryApi"]
 
-_PATH = re.compile(r"/db/([^/]+)/query/v2(?:(/tx)(?:/([^/]+)(/commit)?)?)?/?")
+_PATH = re.compile(r"/db/([^/]+)/(?:(import)|query/v2(?:(/tx)(?:/([^/]+)(/commit)?)?)?)/?")
+# It changes nothing, and is refused to whoever may not write.
+_EMPTY_WRITE = "UNWIND [] AS nothing CREATE ()"
 _AGENT_CHARS_MAX = 200
 # A longer body is read in a thread, so that other clients of this gateway do not wait for it.
 _ASIDE_BYTES = 64 * 1024
@@ -55,6 +58,7 @@ class QueryApi:
     def __init__(self, new_session: Callable[[Visitor], BoltProtocol], origins: Origins) -> None:
         self._new_session = new_session
         self._origins = origins
+        self._uploads = Uploads()
         self._transactions = OpenTransactions()
 
     async def answer(self, exchange: Exchange) -> None:
@@ -65,13 +69,16 @@ class QueryApi:
                 404,
                 "There is nothing here. Queries go to /db/neo4j/query/v2.",
             )
-        database, explicit, transaction_id, commits = path.groups()
+        database, is_upload, explicit, transaction_id, commits = path.groups()
         rolls_back = exchange.method == "DELETE" and transaction_id and not commits
         if exchange.method != "POST" and not rolls_back:
             raise _invalid(405, f"{exchange.method} is not possible here. Use POST.")
         if reason := self._origins.refusal(exchange.header("Origin"), exchange.header("Host")):
             raise Refused(403, codes.FORBIDDEN, reason)
         client = await self._log_on(exchange)
+        if is_upload:
+            await self._upload(client, exchange, unquote(database))
+            return
         kept = False
         try:
             answer = _Answer(exchange, await _read(exchange, unquote(database)))
@@ -85,6 +92,15 @@ class QueryApi:
         finally:
             if not kept:
                 client.close()
+
+    async def _upload(self, client: BoltClient, exchange: Exchange, database: str) -> None:
+        try:
+            await client.run(_EMPTY_WRITE, QueryBody().parameters, {"db": database})
+        except BoltFailure as failure:
+            raise _refused(failure) from None
+        finally:
+            client.close()
+        await self._uploads.answer(exchange, database, _token(exchange.header("Authorization")))
 
     async def _use(
         self,

@@ -60,13 +60,32 @@ export async function run(statement, values = {}, options = {}) {
     body: JSON.stringify(body),
     signal,
   });
-  if (!answer.ok) {
-    const document = await answer.json().catch(() => ({}));
-    throw new QueryFailed(document.errors?.[0] ?? { code: "", message: `Status ${answer.status}` });
-  }
+  await refuseFailure(answer);
   const result = new Result(answer.body);
   await result.read(0);
   return result;
+}
+
+async function refuseFailure(answer) {
+  if (answer.ok) return;
+  const document = await answer.json().catch(() => ({}));
+  throw new QueryFailed(document.errors?.[0] ?? { code: "", message: `Status ${answer.status}` });
+}
+
+/** Sends files to the importer, and returns {proposal} or {report}. `transfer/upload.py` reads them. */
+export async function upload(database, files, request, { signal, onProgress }) {
+  const head = { ...request, files: files.map(({ name, size }) => ({ name, size })) };
+  const body = new Blob([`${JSON.stringify(head)}\n`, ...files]);
+  const path = `/db/${encodeURIComponent(database)}/import`;
+  const answer = await send(path, { method: "POST", body, signal });
+  await refuseFailure(answer);
+  for await (const line of lines(answer.body)) {
+    const { progress, error, ...outcome } = JSON.parse(line);
+    if (error) throw new Error(error);
+    if (!progress) return outcome;
+    onProgress(progress);
+  }
+  throw new Error("The importer has ended early. With the same files, an import goes on where it stopped.");
 }
 
 /** A result that has been read to its end. Also raises an error that follows the first rows. */

@@ -33,8 +33,9 @@ export function changeDetails(entity) {
   const kinds = (entity.labels ?? [entity.type]).map((name) => h("span", { class: "kind" }, name));
   return [
     h("h3", {}, entity.caption ?? `${entity.source.caption} → ${entity.target.caption}`),
-    h("p", {}, changeName(entity.change), " ", kinds),
-    differences(entity),
+    h("p", {}, changeName(entity.ownChange), " ", kinds),
+    entity.conflicts?.map(({ reason }) => h("p", { class: "warning" }, `Conflict: ${reason}`)),
+    differences({ ...entity, change: entity.ownChange }),
     h("p", { class: "faint advice" }, `Element id: ${entity.id}`),
   ];
 }

@@ -1,6 +1,7 @@
 // The view "Changes": what the chosen branch has changed, as a graph and as tables.
 
 import { ask, chosen, readAll } from "./api.js";
+import { branchButtons, conflictsCard, conflictsOf } from "./branch_actions.js";
 import { changeName, differences } from "./change_inspector.js";
 import { button, fill, fullScreenButton, h } from "./dom.js";
 import { NODES_MAX } from "./graph_model.js";
@@ -14,7 +15,7 @@ const DIFF = "CALL rayft.branch.diff() YIELD change, entity, id, elementId, befo
 const ROW = "RETURN change, entity, id, elementId, before, after";
 const COUNTS = `${DIFF} RETURN change, entity, count(*) AS total`;
 const OF_KIND = `${DIFF} WHERE change = $change AND entity = $entity ${ROW} LIMIT $limit`;
-const CHANGED_NODES = `${DIFF} WHERE entity = 'node' AND id IN $ids ${ROW}`;
+const WITH_IDS = `${DIFF} WHERE entity = $entity AND id IN $ids ${ROW}`;
 const NODES = "MATCH (n) WHERE id(n) IN $ids RETURN id(n), n";
 const SCHEMA = `${DIFF} WHERE id IS NULL RETURN change, entity, coalesce(after, before) AS state`;
 // A relationship brings up to two nodes, and a small window has room for 100.
@@ -24,6 +25,7 @@ const TABLE_ROWS_MAX = 500;
 export class ChangesView {
   #source = { database: chosen.database, read: true };
   #loads = 0;
+  #conflicts = [];
 
   constructor() {
     this.element = h("div", { class: "view changes" });
@@ -31,18 +33,35 @@ export class ChangesView {
 
   async shown() {
     const number = (this.#loads += 1);
-    const counts = await ask(COUNTS, {}, this.#source);
+    const { database } = this.#source;
+    let unknown = ""; // why the user cannot see the conflicts
+    const [counts, conflicts] = await Promise.all([
+      ask(COUNTS, {}, this.#source),
+      conflictsOf(database).catch((error) => {
+        unknown = `The conflicts are unknown: ${error.message}`;
+        return [];
+      }),
+    ]);
+    this.#conflicts = conflicts.slice(0, TABLE_ROWS_MAX);
     const kinds = counts.filter(({ entity }) => entity === "node" || entity === "relationship");
     const [picture, schema] = await Promise.all([
       kinds.length > 0 && this.#picture(kinds),
       kinds.length < counts.length && this.#schemaCard(),
     ]);
     if (number !== this.#loads) return; // a later load has begun meanwhile
-    const refresh = button("Refresh", () => this.shown());
-    const title = h("h2", {}, `Changes in ${this.#source.database}`);
-    const summary = h("p", {}, summaryOf(counts));
-    fill(this.element, h("div", { class: "bar" }, h("div", {}, title, summary), refresh));
-    this.element.append(...[picture, schema].flat().filter(Boolean));
+    const buttons = branchButtons(database, conflicts);
+    buttons.append(button("Refresh", () => this.shown()));
+    const heading = [h("h2", {}, `Changes in ${database}`), h("p", {}, summaryOf(counts))];
+    const [graph, table] = picture || [];
+    fill(
+      this.element,
+      h("div", { class: "bar" }, h("div", {}, heading), buttons),
+      unknown !== "" && h("p", { class: "warning" }, unknown),
+      graph,
+      conflicts.length > 0 && conflictsCard(this.#conflicts, conflicts.length, database),
+      table,
+      schema,
+    );
   }
 
   /** The graph and the table of the changes. `kinds` has {change, entity, total} for each kind. */
@@ -75,9 +94,15 @@ export class ChangesView {
   /** So many changes of each kind, and the ends of their relationships, as typed values. */
   async #entities(limits) {
     const read = (statement, parameters) => readAll(statement, parameters, this.#source);
-    const changes = (await Promise.all(limits.map((kind) => read(OF_KIND, kind))))
-      .flat()
-      .map(changeOf);
+    const withIds = (entity, ids) => (ids.length ? read(WITH_IDS, { entity, ids }) : []);
+    const conflicts = (entity) => this.#conflicts.filter((conflict) => conflict.entity === entity);
+    const conflictsAt = (entity, id) => conflicts(entity).filter((one) => one.id === plain(id));
+    const rows = await Promise.all([
+      ...["node", "relationship"].map((entity) => withIds(entity, conflicts(entity).map(({ id }) => id))),
+      ...limits.map((kind) => read(OF_KIND, kind)),
+    ]);
+    const changes = [...new Map(rows.flat().map((row) => [row[3]._value, changeOf(row)])).values()];
+    for (const { entity, id, common } of changes) common._conflicts = conflictsAt(entity, id);
     const links = changes.filter(({ entity }) => entity === "relationship");
     const nodes = new Map();
     const addNodes = (list) => list.forEach((node) => nodes.set(node.id._value, nodeValue(node)));
@@ -85,9 +110,10 @@ export class ChangesView {
       links.flatMap(({ state }) => [state.start, state.end]).filter((id) => !nodes.has(id._value));
     addNodes(changes.filter(({ entity }) => entity === "node"));
     // An end may be a changed node that was beyond the limit, and must not look unchanged.
-    if (missing().length) addNodes((await read(CHANGED_NODES, { ids: missing() })).map(changeOf));
+    addNodes((await withIds("node", missing())).map(changeOf));
     for (const [id, node] of missing().length ? await read(NODES, { ids: missing() }) : []) {
-      nodes.set(id._value, { ...node, _value: { ...node._value, _change: "unchanged" } });
+      const marks = { _change: "unchanged", _conflicts: conflictsAt("node", id) };
+      nodes.set(id._value, { ...node, _value: { ...node._value, ...marks } });
     }
     // The branch may have changed between these queries.
     const hasEnds = ({ state }) => nodes.has(state.start._value) && nodes.has(state.end._value);

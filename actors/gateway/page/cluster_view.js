@@ -104,6 +104,7 @@ export class ClusterView {
               shorten(row.currentQuery, 500),
             )
           : h("span", { class: "faint" }, "between two queries"),
+        row.database,
         row.username || "–",
         row.clientAddress,
         age(Math.max(Date.now() - new Date(row.startTime), 0) / 1000),
@@ -114,7 +115,7 @@ export class ClusterView {
             })
           : "",
       ]);
-    const heads = ["Query", "User", "Client", "For", "Server", ""];
+    const heads = ["Query", "Database", "User", "Client", "For", "Server", ""];
     fill(this.transactions, tableCard("Running queries", heads, rows, this.#sorting));
   }
 

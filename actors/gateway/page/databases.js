@@ -26,6 +26,30 @@ const unlessOvertaken = inOrder();
 /** Whether this is the name of a branch, such as neo4j@trial. That of a past state has a colon. */
 export const isBranch = (name) => /@[^:]*$/.test(name);
 
+/** The database that a branch or a past state belongs to. */
+export const parentOf = (name) => name.split("@")[0];
+
+/** The menu in the header that creates a database or a branch, and goes to it. */
+export const newMenu = h(
+  "select",
+  { "aria-label": "New", onchange: create },
+  ["New…", "Database", "Branch"].map((kind, place) => h("option", { hidden: !place }, kind)),
+);
+
+async function create() {
+  const parent = newMenu.value === "Branch" ? parentOf(chosen.database) : "";
+  newMenu.selectedIndex = 0;
+  const name = prompt(`Name of the new ${parent ? `branch of ${parent}` : "database"}:`)?.trim();
+  if (!name) return;
+  const statement = parent ? "CREATE BRANCH $name FROM $parent" : "CREATE DATABASE $name";
+  await ask(statement, { name, parent }, ON_SYSTEM);
+  await refreshDatabases();
+  choose(await findDatabase(parent ? `${parent}@${name}` : name));
+}
+
+/** Has all views show the chosen database anew. */
+export const reopen = () => choice.dispatchEvent(new Event("change"));
+
 /** Chooses the database in the page's address if the user has it, and else one that they have. */
 export async function chooseAtFirst() {
   const wanted = new URLSearchParams(location.search).get("db");
@@ -54,7 +78,7 @@ export function choose(name) {
   const isNew = name !== chosen.database;
   chosen.database = name;
   showChoice(true);
-  if (isNew) choice.dispatchEvent(new Event("change"));
+  if (isNew) reopen();
 }
 
 /** Reads the list of databases and branches again. */

@@ -3,16 +3,18 @@
 
 import { button, h } from "./dom.js";
 import { COLOURS, SIZES, setStyle, styleOf, swatch } from "./label_styles.js";
+import { numberOf } from "./property_styles.js";
 import { valueView } from "./value_view.js";
 
 const labelsOf = (node) => (node.labels.length ? node.labels : [""]);
 
 /** The labels and types of the drawn graph with their counts. A label opens its style. */
-export function overview({ drawnNodes, drawnLinks }, { counts, editStyle }) {
+export function overview(model, { counts, editStyle, restyle }) {
+  const { drawnNodes, drawnLinks } = model;
   const count = (number) => counts && h("span", { class: "count" }, number.toLocaleString());
   const labels = tally(drawnNodes.flatMap(labelsOf)).map(([label, number]) =>
     button(
-      [swatch(label), h("span", {}, label || "no label"), count(number)],
+      [!model.colourKey && swatch(label), h("span", {}, label || "no label"), count(number)],
       () => editStyle(label),
       {
         class: "entry",
@@ -24,11 +26,38 @@ export function overview({ drawnNodes, drawnLinks }, { counts, editStyle }) {
     h("div", { class: "entry" }, h("span", {}, type), count(number)),
   );
   return [
+    counts && propertyChoices(model, restyle),
     h("h3", {}, counts ? "Nodes" : "Labels", count(drawnNodes.length)),
     labels,
     h("h3", {}, counts ? "Relationships" : "Types", count(drawnLinks.length)),
     types,
     h("p", { class: "faint advice" }, "Click a label for its colour, size and caption."),
+  ];
+}
+
+/** The choice of properties for the colours and sizes of all nodes, with a legend. */
+function propertyChoices(model, restyle) {
+  const select = (title, field, fits) => {
+    const ofNode = (node) => Object.keys(node.properties).filter((key) => fits(node, key));
+    const keys = [...new Set(["", model[field], ...model.drawnNodes.flatMap(ofNode)])].sort();
+    const onchange = ({ target }) => {
+      const details = target.closest("aside");
+      model[field] = target.value;
+      restyle();
+      details.querySelector(`[name=${field}]`).focus();
+    };
+    const option = (key) => h("option", { value: key, selected: key === model[field] }, key || "(label)");
+    return h("label", { class: "by" }, title, h("select", { name: field, onchange }, keys.map(option)));
+  };
+  const legend = model.legend.map(({ name, colour, count }) => {
+    const dot = h("i", { class: "swatch" });
+    dot.style.background = colour;
+    return h("div", { class: "entry" }, dot, h("span", {}, name), h("span", { class: "count" }, count));
+  });
+  return [
+    select("Size by", "sizeKey", (node, key) => !Number.isNaN(numberOf(node, key))),
+    select("Colour by", "colourKey", () => true),
+    legend,
   ];
 }
 

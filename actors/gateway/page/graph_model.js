@@ -1,6 +1,7 @@
 // The nodes and relationships that a picture was given, and which of them it draws.
 
-import { CHANGE_STYLES, COLOURS, SIZES, captionOf, decidingLabel, styleOf } from "./label_styles.js";
+import { CHANGE_STYLES, COLOURS, SIZES, captionsOf, decidingLabel, styleOf } from "./label_styles.js";
+import { colourBy, sizeBy } from "./property_styles.js";
 import { text } from "./values.js";
 
 // With more, arranging and painting take many seconds.
@@ -16,6 +17,11 @@ export class GraphModel {
   // fewer captions.
   limit = innerWidth * innerHeight < 600_000 ? 100 : 300;
 
+  // The properties that decide on colours and sizes in place of the labels' styles, if any.
+  colourKey = "";
+  sizeKey = "";
+
+  legend = []; // of the colours of `colourKey`
   drawnNodes = [];
   drawnLinks = [];
 
@@ -55,12 +61,17 @@ export class GraphModel {
       link.source.degree += 1;
       link.target.degree += 1;
     }
-    for (const node of this.drawnNodes) {
-      const { colour, size, captionKey } = styleOf(decidingLabel(node.labels));
-      node.colour = CHANGE_STYLES[node.change]?.colour ?? COLOURS[colour];
-      node.radius = SIZES[size](node.degree);
-      node.caption = captionOf(node, captionKey);
+    for (const [label, nodes] of Map.groupBy(this.drawnNodes, (node) => decidingLabel(node.labels))) {
+      const { colour, size, captionKey } = styleOf(label);
+      const captions = captionsOf(nodes, captionKey);
+      nodes.forEach((node, index) => {
+        node.colour = CHANGE_STYLES[node.change]?.colour ?? COLOURS[colour];
+        node.radius = SIZES[size](node.degree);
+        node.caption = captions[index];
+      });
     }
+    this.legend = this.colourKey ? colourBy(this.drawnNodes, this.colourKey) : [];
+    if (this.sizeKey) sizeBy(this.drawnNodes, this.sizeKey);
   }
 
   /** The given relationships of which one end, or both, were not given. */
@@ -84,7 +95,12 @@ export class GraphModel {
 }
 
 // Only the entities in the picture of a branch's changes have these.
-const changeOf = (value) => ({ change: value._change, before: value._before });
+const changeOf = (value) => ({
+  change: value._conflicts?.length ? "conflict" : value._change,
+  ownChange: value._change,
+  conflicts: value._conflicts,
+  before: value._before,
+});
 
 const nodeOf = (value) => ({
   ...changeOf(value),

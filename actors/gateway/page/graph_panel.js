@@ -23,7 +23,7 @@ export class GraphPanel {
   #styledLabel = null; // the label whose style is being chosen
   #work = Promise.resolve(); // changes of the graph run one after another
   #failure = "";
-  #source = { database: chosen.database }; // the user may choose another one meanwhile
+  #source; // its database, for the user may choose another one meanwhile
 
   /**
    * `remainder(model)` returns what the owner has not given to the panel, as {text, load}, or
@@ -32,7 +32,8 @@ export class GraphPanel {
    * `isDiff` makes this a picture of a branch's changes, to which nothing else can be added.
    * `tools` are further buttons.
    */
-  constructor({ remainder = () => null, describeSchema = null, isDiff = false, tools = [] } = {}) {
+  constructor({ remainder = () => null, describeSchema, isDiff, tools = [], database } = {}) {
+    this.#source = { database: database ?? chosen.database };
     this.remainder = remainder;
     this.describeSchema = describeSchema;
     this.isDiff = isDiff;
@@ -314,7 +315,8 @@ export class GraphPanel {
     }
     if (!chosen) {
       const editStyle = (label) => this.#editStyle(label);
-      fill(this.details, overview(this.#model, { counts: !this.describeSchema, editStyle }));
+      const restyle = () => this.#restyle();
+      fill(this.details, overview(this.#model, { counts: !this.describeSchema, editStyle, restyle }));
       return;
     }
     const back = button("← Overview", () => this.#choose(null), { class: "link back" });

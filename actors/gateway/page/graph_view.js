@@ -2,6 +2,7 @@
 
 import { readAll } from "./api.js";
 import { catalog, refreshCatalog } from "./catalog.js";
+import { quoted } from "./cypher.js";
 import { fullScreenButton, h } from "./dom.js";
 import { GraphPanel } from "./graph_panel.js";
 import { counted } from "./values.js";
@@ -12,6 +13,7 @@ const FOUND = `MATCH (n) WHERE any(key IN keys(n) WHERE toLower(toStringOrNull(n
 RETURN n LIMIT $limit`;
 // The first picture has a row for each so many pixels of the window, so that it can be read.
 const PIXELS_PER_ROW = 20_000;
+const LABELS_MAX = 100; // the most frequent ones are in the sample
 
 export class GraphView {
   #searches = 0;
@@ -60,12 +62,30 @@ export class GraphView {
       isComplete ? null : { load, text: words ? `More nodes have "${words}".` : sampleText(model) };
     const panel = new GraphPanel({ remainder, tools: [fullScreenButton(() => panel.element)] });
     await refreshCatalog();
-    await load();
+    if (!words && catalog.relationshipCount + catalog.nodeCount > 2 * limit) {
+      await addEachLabel(panel, 2 * limit);
+    }
+    const hasAll = panel.size >= catalog.nodeCount;
+    if (panel.size < limit || hasAll) await load();
     if (number !== this.#searches) return; // a later search has begun meanwhile
     panel.show();
     const nothing = words ? `No node has "${words}" in a property.` : "There are no nodes yet.";
     this.place.replaceChildren(panel.size ? panel.element : h("p", { class: "card" }, nothing));
   }
+}
+
+/** Adds some nodes of each label, with a relationship of each of their types, for about `size` nodes. */
+async function addEachLabel(panel, size) {
+  const labels = [...catalog.labels].sort(([, a], [, b]) => b - a).slice(0, LABELS_MAX);
+  if (labels.length < 2) return;
+  const part = ([label]) => `MATCH (n:${quoted(label)}) RETURN n LIMIT $each`;
+  const statement = `CALL () { ${labels.map(part).join(" UNION ALL ")} } RETURN n, COLLECT {
+    MATCH (n)-[r]-(m) WITH r, m LIMIT 100 WITH type(r) AS type, collect([r, m])[0] AS first
+    RETURN first LIMIT $types } AS around`;
+  const room = Math.ceil(size / labels.length);
+  const rows = await readAll(statement, { each: Math.ceil(room / 2), types: Math.min(room, 4) });
+  panel.add(rows.map(([node]) => [node])); // first, so that no limit cuts a label off
+  panel.add(rows);
 }
 
 function sampleText({ nodes, links }) {

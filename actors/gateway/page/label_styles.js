@@ -23,6 +23,7 @@ export const CHANGE_STYLES = {
   created: { sign: "+", colour: "#2b8350", border: "solid", dashes: [] },
   changed: { sign: "~", colour: "#a06a00", border: "dotted", dashes: [2.5, 3] },
   deleted: { sign: "−", colour: "#d13d43", border: "dashed", dashes: [9, 6] },
+  conflict: { sign: "!", colour: COLOURS.purple, border: "solid", dashes: [] },
   unchanged: { sign: "", colour: COLOURS.grey, border: "solid", dashes: [] },
 };
 // The radius of a node with so many relationships in the picture.
@@ -33,6 +34,7 @@ export const SIZES = {
   "by relationships": (degree) => Math.min(18 + 5 * Math.log2(degree + 1), 60),
 };
 const CAPTION_KEYS = "name title label caption username email code id uuid key".split(" ");
+const CAPTION_TRIES_MAX = 20;
 const STORED_MAX = 1_000;
 
 const isStyle = (style) => style?.colour in COLOURS && style.size in SIZES;
@@ -76,6 +78,23 @@ export function swatch(label) {
   const element = h("i", { class: "swatch styled", onrestyle: paint });
   paint();
   return element;
+}
+
+/**
+ * The captions of nodes with one label. If the usual ones often repeat, as job titles do, a
+ * property that tells the nodes apart is taken: a name before an id, and an id before others.
+ */
+export function captionsOf(nodes, captionKey) {
+  const by = (key) => nodes.map((node) => captionOf(node, key));
+  const areDistinct = (captions) => new Set(captions).size > 0.8 * nodes.length;
+  const usual = by(captionKey);
+  if (captionKey || areDistinct(usual)) return usual;
+  const rank = (key) => [/(name|title)$/i, /(id|key|code)$/i, /^/].findIndex((end) => end.test(key));
+  const keys = Object.entries(nodes[0].properties)
+    .filter(([, { $type }]) => $type !== "List" && $type !== "Vector")
+    .map(([key]) => key)
+    .sort((a, b) => rank(a) - rank(b));
+  return by(keys.slice(0, CAPTION_TRIES_MAX).find((key) => areDistinct(by(key))));
 }
 
 /** The property `captionKey` of a node; else its name or title, a short text, or its label. */

@@ -3,9 +3,10 @@
 import { QueryFailed, ServerLost, chosen, logOut } from "./api.js";
 import { ChangesView } from "./changes_view.js";
 import { ClusterView } from "./cluster_view.js";
-import { choice, chooseAtFirst, databaseList, isBranch } from "./databases.js";
+import { choice, chooseAtFirst, databaseList, isBranch, newMenu } from "./databases.js";
 import { button, h } from "./dom.js";
 import { GraphView } from "./graph_view.js";
+import { ImportView } from "./import_view.js";
 import { QueryView } from "./query_view.js";
 import { SchemaView } from "./schema_view.js";
 import { findServers, loginForm, pageAt, recognise, session } from "./session.js";
@@ -40,6 +41,7 @@ function newViews(query = new QueryView()) {
       statistics: { title: "Statistics", view: new StatisticsView(edit) },
     }),
     schema: { title: "Schema", view: new SchemaView(open) },
+    import: { title: "Import", view: new ImportView(() => (views.graph.view = new GraphView())) },
   };
   links.replaceChildren(
     ...Object.entries(views).map(([name, { title }]) => h("a", { href: `#${name}` }, title)),
@@ -102,7 +104,7 @@ async function start() {
     logOut();
     start();
   };
-  who.append(databaseList);
+  who.append(databaseList, newMenu);
   if (session.name) who.append(h("span", {}, session.name), button("Log out", leave));
   else who.append(h("span", { class: "faint" }, location.host));
   findServers();
@@ -115,6 +117,17 @@ choice.addEventListener("change", () => {
   show();
 });
 addEventListener("hashchange", () => links.children.length && show());
+const hasFiles = (event) => event.dataTransfer.types.includes("Files") && links.children.length;
+addEventListener("dragover", (event) => hasFiles(event) && event.preventDefault());
+addEventListener("drop", async (event) => {
+  if (!hasFiles(event)) return;
+  event.preventDefault();
+  if ([...event.dataTransfer.items].some((item) => item.webkitGetAsEntry()?.isDirectory)) {
+    throw new Error("Drop the files of the folder, not the folder itself.");
+  }
+  location.hash = "#import";
+  views.import.view.add([...event.dataTransfer.files]);
+});
 addEventListener("unhandledrejection", (event) => {
   event.preventDefault();
   if (event.reason?.name !== "AbortError") tell(event.reason);

@@ -3,7 +3,7 @@
 import { ask, chosen, run } from "./api.js";
 import { catalog, refreshCatalog } from "./catalog.js";
 import { runCommand } from "./commands.js";
-import { quoted, statements } from "./cypher.js";
+import { databaseOf, quoted, statements } from "./cypher.js";
 import { refreshDatabases } from "./databases.js";
 import { button, fill, h } from "./dom.js";
 import { Editor } from "./editor.js";
@@ -82,9 +82,14 @@ export class QueryView {
       h(
         "p",
         {},
-        "Write a query above, or begin with a small graph about the pioneers of computing.",
+        "Write a query above, drop your own files on this page, or begin with a small graph about the pioneers of computing.",
       ),
-      button("Load the example graph", () => this.#loadExample(), { class: "primary" }),
+      h(
+        "div",
+        { class: "bar" },
+        button("Import files", () => (location.hash = "#import"), { class: "primary" }),
+        button("Load the example graph", () => this.#loadExample()),
+      ),
     ];
     const hasExample = catalog.labels.has("Work") && catalog.types.has("BUILDS_ON");
     fill(
@@ -125,14 +130,20 @@ export class QueryView {
     this.editor.remember(text.trim());
     this.#listHistory();
     this.#setBusy(true);
-    const body = this.#newFrame(text.trim(), running);
+    const [used, badges] = [new Set(), h("span", { class: "databases" })];
+    const body = this.#newFrame(text.trim(), badges, running);
     for (const [index, statement] of all.entries()) {
-      const waiting = h("p", { class: "outcome faint" }, "Running…");
+      const database = databaseOf(statement.text) ?? chosen.database;
+      if (!statement.text.startsWith(":") || /^:(auto|schema)/i.test(statement.text)) {
+        used.add(database);
+      }
+      fill(badges, [...used].map((name) => h("span", { class: "kind", title: "Database" }, name)));
+      const waiting = h("p", { class: "outcome faint" }, `Running in ${database}…`);
       if (all.length > 1)
         body.append(h("pre", { class: "statement" }, shorten(statement.text, 300)));
       body.append(waiting);
       try {
-        waiting.replaceWith(await this.#execute(statement, running.signal));
+        waiting.replaceWith(await this.#execute(statement, database, running.signal));
       } catch (error) {
         waiting.replaceWith(failure(error, all.length - index - 1));
         if (this.editor.text === text) this.#markError(error, statement);
@@ -145,7 +156,7 @@ export class QueryView {
     this.#refresh().catch(() => {}); // the frame already shows what is wrong with the server
   }
 
-  async #execute(statement, runSignal) {
+  async #execute(statement, database, runSignal) {
     this.#closeResult();
     // Neo4j Browser wants :auto before a statement that commits by itself. Here all do.
     const text = statement.text.replace(/^:auto\b/i, "     ").replace(USE_DATABASE, ":use $1");
@@ -159,7 +170,7 @@ export class QueryView {
     // A profile comes after the last row.
     const isProfile = /^\s*(CYPHER\s+\w+\s+)?PROFILE\b/i.test(text);
     if (isProfile) await result.read(PROFILED_ROWS_MAX + 1);
-    const element = await resultView(result, milliseconds, signal);
+    const element = await resultView(result, milliseconds, signal, database);
     if (isProfile && !result.complete) {
       const note = `There is no plan, because the query returns more than ${counted(PROFILED_ROWS_MAX, "row")}. End it with RETURN count(*), or use EXPLAIN.`;
       element.prepend(h("div", { class: "notes" }, h("p", {}, note)));
@@ -178,7 +189,7 @@ export class QueryView {
   }
 
   /** Puts a frame for a run on top of the others, and returns the element for its results. */
-  #newFrame(text, running) {
+  #newFrame(text, badges, running) {
     const body = h("div");
     const fold = button(
       "Fold",
@@ -195,6 +206,7 @@ export class QueryView {
     const head = h(
       "div",
       { class: "head" },
+      badges,
       h("code", { title: shorten(text, 2_000) }, shorten(text.replace(/\s+/g, " "), 300)),
       button("Edit", () => this.#edit(text), { class: "quiet", title: "Put into the editor" }),
       fold,

@@ -14,7 +14,7 @@ const JSON_ROWS_AT_FIRST = 50;
  * The element for `result`, whose first rows took `milliseconds`.
  * Once `signal` has ended the query, the element keeps the rows that were read.
  */
-export async function resultView(result, milliseconds, signal) {
+export async function resultView(result, milliseconds, signal, database) {
   await result.read(ROWS_AT_FIRST + 1); // one more tells whether there are more
   const status = h("p", { class: "status", role: "status" });
   const showStatus = () => fill(status, outcome(result, milliseconds));
@@ -22,7 +22,7 @@ export async function resultView(result, milliseconds, signal) {
     result.isClosed = !result.complete;
     showStatus();
   });
-  const panel = graphOf(result, showStatus);
+  const panel = graphOf(result, database, showStatus);
   const plan = result.summary?.profiledQueryPlan ?? result.summary?.queryPlan;
   const views = {
     ...(plan && { Plan: () => planTree(plan) }),
@@ -68,7 +68,7 @@ function rowsAfter(result, count) {
 }
 
 /** A panel with the nodes and relationships of the first rows, which can ask for further rows. */
-function graphOf(result, onRead) {
+function graphOf(result, database, onRead) {
   let given = 0;
   const give = (count) => {
     panel.add(result.rows.slice(given, count));
@@ -84,7 +84,7 @@ function graphOf(result, onRead) {
     const text = `The picture is of the first ${counted(given, "row")}, and the result has more.`;
     return exist ? { text, load: canRead ? load : undefined } : null;
   };
-  const panel = new GraphPanel({ remainder });
+  const panel = new GraphPanel({ remainder, database });
   give(ROWS_AT_FIRST);
   if (panel.size) panel.show();
   return panel;

@@ -1,13 +1,20 @@
 // The view "Schema": labels, relationship types, indexes and constraints, with the graph that the
 // labels and types make.
 
-import { ask, readAll } from "./api.js";
+import { ask } from "./api.js";
 import { catalog, refreshCatalog } from "./catalog.js";
 import { labelQuery, quoted, typeQuery } from "./cypher.js";
 import { button, fill, fullScreenButton, h } from "./dom.js";
 import { GraphPanel } from "./graph_panel.js";
 import { swatch } from "./label_styles.js";
 import { tableCard } from "./table.js";
+import { counted } from "./values.js";
+
+// The most frequent names are shown, and the others are found by the filter.
+const ROWS_MAX = 50;
+const KEYS_MAX = 30;
+const DRAWN_LABELS_MAX = 30;
+const DRAWN_LINKS_MAX = 60;
 
 const read = (statement) => ask(statement, {}, { read: true });
 
@@ -19,54 +26,106 @@ export class SchemaView {
   }
 
   async shown() {
-    const [ofNodes, ofTypes, cards, picture] = await Promise.all([
+    const [ofNodes, ofTypes, cards, [picture]] = await Promise.all([
       read("CALL db.schema.nodeTypeProperties()"),
       read("CALL db.schema.relTypeProperties()"),
       indexCards(),
-      readAll("CALL db.schema.visualization()"),
+      read("CALL db.schema.visualization()"),
       refreshCatalog(),
     ]);
-    const panel = new GraphPanel({
-      describeSchema: (entity) => this.#describe(entity),
-      tools: [fullScreenButton(() => panel.element)],
-    });
-    panel.add(picture);
-    panel.show();
-    const labels = [...catalog.labels].map(([label, count]) => [
+    const byLabel = Map.groupBy(
+      ofNodes.flatMap((row) => row.nodeLabels.map((label) => ({ ...row, label }))),
+      (row) => row.label,
+    );
+    const byType = Map.groupBy(ofTypes, (row) => row.relType.slice(2, -1));
+    const labelRow = ([label, count]) => [
       this.#link([swatch(label), label], labelQuery(label)),
       count,
-      keyList(ofNodes.filter((row) => row.nodeLabels.includes(label))),
-    ]);
-    const types = [...catalog.types].map(([type, count]) => [
+      keyList(byLabel.get(label)),
+    ];
+    const typeRow = ([type, count]) => [
       this.#link(type, typeQuery(type)),
       count,
-      keyList(
-        ofTypes.filter((row) =>
-          [type, type.replaceAll("`", "``")].includes(row.relType.slice(2, -1)),
+      keyList(byType.get(type) ?? byType.get(type.replaceAll("`", "``"))),
+    ];
+    const body = h("div", { class: "view schema" });
+    const show = (words) => {
+      const fits = (name) => name.toLowerCase().includes(words.trim().toLowerCase());
+      const card = (title, heads, counts, rowOf) => {
+        const all = [...counts].filter(([name]) => fits(name));
+        if (all.length <= ROWS_MAX) return tableCard(title, heads, all.map(rowOf));
+        const rows = all.sort(([, a], [, b]) => b - a).slice(0, ROWS_MAX);
+        const part = `the ${ROWS_MAX} most frequent of ${all.length.toLocaleString()}`;
+        return tableCard(`${title}: ${part}`, heads, rows.map(rowOf));
+      };
+      const panel = this.#panel(picture, fits);
+      fill(
+        body,
+        panel.size > 0 && panel.element,
+        !catalog.labels.size && h("p", { class: "card" }, "There are no labels yet."),
+        h(
+          "div",
+          { class: "columns" },
+          card("Labels", ["Label", "Nodes", "Properties"], catalog.labels, labelRow),
+          card("Relationship types", ["Type", "Relationships", "Properties"], catalog.types, typeRow),
         ),
-      ),
-    ]);
-    fill(
-      this.element,
-      panel.size ? panel.element : h("p", { class: "card" }, "There are no labels yet."),
-      h(
-        "div",
-        { class: "columns" },
-        tableCard("Labels", ["Label", "Nodes", "Properties"], labels),
-        tableCard("Relationship types", ["Type", "Relationships", "Properties"], types),
-      ),
-      cards,
-    );
+      );
+    };
+    const title = "Filter labels and types";
+    const oninput = ({ target: { value } }) => show(value);
+    const filter = h("input", { type: "search", placeholder: title, "aria-label": title, oninput });
+    show("");
+    fill(this.element, h("div", { class: "bar" }, filter), body, cards);
+  }
+
+  /** The picture of the most frequent labels and types whose names fit. */
+  #panel({ nodes, relationships }, fits) {
+    const names = new Map(nodes.map((node) => [node.elementId, node.labels[0]]));
+    const labels = [...names.values()].filter(fits);
+    const links = relationships
+      .map((link) => [names.get(link.startNodeElementId), link.type, names.get(link.endNodeElementId)])
+      .filter((link) => link.some(fits));
+    const count = (label) => catalog.labels.get(label) ?? 0;
+    const frequent = (list) => list.sort((a, b) => count(b) - count(a));
+    const ends = new Set(links.flatMap(([start, , end]) => [start, end]));
+    const all = [...new Set([...frequent(labels), ...frequent([...ends])])];
+    const drawn = all.slice(0, DRAWN_LABELS_MAX);
+    let among = links.filter(([start, , end]) => drawn.includes(start) && drawn.includes(end));
+    const pairs = Map.groupBy(among, ([start, , end]) => JSON.stringify([start, end]));
+    among = [...pairs.values()]
+      .sort((a, b) => b.length - a.length)
+      .flatMap((same) => (same.length > 3 ? [same[0].with(1, counted(same.length, "type"))] : same));
+    const isCut = drawn.length < all.length || among.length > DRAWN_LINKS_MAX;
+    const text = "Only the most frequent labels and connections are drawn. The filter finds the others.";
+    const describe = (entity) => this.#describe(entity);
+    return schemaPanel(drawn, among.slice(0, DRAWN_LINKS_MAX), describe, isCut ? { text } : null);
   }
 
   #link(content, query) {
     return button(content, () => this.open(query), { class: "link" });
   }
 
-  #describe({ labels, type }) {
-    const query = labels ? labelQuery(labels[0]) : typeQuery(type);
+  #describe({ labels, type, start, end }) {
+    const between = () => `MATCH (n:${quoted(start)})-[r]->(m:${quoted(end)})\nRETURN n, r, m LIMIT 25`;
+    const query = labels ? labelQuery(labels[0]) : catalog.types.has(type) ? typeQuery(type) : between();
     return [h("h3", {}, labels?.[0] ?? type), this.#link("Show some", query)];
   }
+}
+
+/** A picture whose nodes are labels. `links` has [start, type, end] for each arrow. */
+export function schemaPanel(labels, links, describeSchema, remainder = null) {
+  const entity = ($type, id, more) => ({ $type, _value: { _element_id: id, _properties: {}, ...more } });
+  const all = [...labels, ...links.flatMap(([start, , end]) => [start, end])];
+  const tools = [fullScreenButton(() => panel.element)];
+  const panel = new GraphPanel({ describeSchema, tools, remainder: () => remainder });
+  panel.add([
+    all.map((label) => entity("Node", label, { _labels: [label] })),
+    links.map(([start, _type, end], id) =>
+      entity("Relationship", id, { _type, _start_node_element_id: start, _end_node_element_id: end }),
+    ),
+  ]);
+  panel.show();
+  return panel;
 }
 
 /** Two cards, with the indexes and with the constraints of the database. */
@@ -89,7 +148,16 @@ export function target({ entityType, labelsOrTypes, properties }) {
   return `${labelsOrTypes.map(quoted).join("|")}(${(properties ?? []).map(quoted).join(", ")})`;
 }
 
-function keyList(rows) {
-  const keys = new Set(rows.map((row) => row.propertyName).filter(Boolean));
-  return [...keys].sort().map((key) => h("span", { class: "kind" }, key));
+/** The properties in these rows of a schema procedure, each with its types. */
+function keyList(rows = []) {
+  const byKey = Map.groupBy(rows, (row) => row.propertyName);
+  const keys = [...byKey.keys()].filter(Boolean).sort();
+  const chip = (key) => {
+    const types = new Set(byKey.get(key).flatMap((row) => row.propertyTypes));
+    return h("span", { class: "kind" }, key, h("span", { class: "faint" }, ` ${[...types].join(" | ")}`));
+  };
+  const list = h("span", {}, keys.slice(0, KEYS_MAX).map(chip));
+  const all = `Show all ${keys.length.toLocaleString()}`;
+  if (keys.length > KEYS_MAX) list.append(button(all, () => fill(list, keys.map(chip)), { class: "link" }));
+  return list;
 }

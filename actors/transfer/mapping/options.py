@@ -5,8 +5,9 @@ from __future__ import annotations
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Any, Final
 
+from rayft.actors.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.transfer.tables.table import Table
 from rayft.actors.transfer.typed_text import Reading
 
@@ -68,6 +69,23 @@ class Options:
     @property
     def reading(self) -> Reading:
         return Reading(self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null))
+
+    def checked(self) -> Options:
+        """Return these options with a tab for its names. Raises ``ValueError`` for a wrong one."""
+        for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
+            for text in getattr(self, name):
+                if "=" not in text:
+                    raise ValueError(f"--{name} takes {form}, not {text!r}")
+        choices = {"dialect": DIALECTS, "decimal": ",.", "dates": ("dmy", "mdy")}
+        for name, allowed in choices.items():
+            if getattr(self, name) not in ("", *allowed):
+                raise ValueError(f"--{name} takes {' or '.join(allowed)}")
+        marks: dict[str, Any] = {}
+        for name in ("delimiter", "array_delimiter"):
+            marks[name] = "\t" if getattr(self, name) in ("\\t", "TAB") else getattr(self, name)
+            if len(marks[name]) > 1:
+                raise ValueError(f"--{name.replace('_', '-')} takes one character")
+        return replace(self, **marks)
 
     def kind_of(self, table: Table) -> str:
         """The kind that ``--kind`` gives a table; empty if the flag does not name it."""

@@ -376,7 +376,8 @@ class _Proposer:
                     draft.references[column] = replace(reference, create=self._options.create_nodes)
             elif verdict.candidates:
                 candidates = [t for t in verdict.candidates if not evidence.contradicts(t)]
-                if candidates or names.is_pointer(column):
+                is_foreign = not all(map(evidence.is_own, verdict.candidates))
+                if candidates or (is_foreign and names.is_pointer(column)):
                     self._ask_for_target(draft, column, candidates, "reference")
             elif names.is_pointer(column) and not is_key and len(self._drafts) > 1:
                 draft.profile.notes.append(
