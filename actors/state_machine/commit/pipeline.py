@@ -146,6 +146,8 @@ class Pipeline:
         if write.execute is not None:
             before = before and before.fork()
             write.execute(write)
+            # Also without parts: a statement that has failed half-way has spoilt the old root.
+            self.database.head = write.applied or head
             assert before is None or len(write.parts) <= 1, "captured statements run one by one"
         elif captures and len(write.parts) > 1:
             write.applied = None  # each part needs the state before it

@@ -132,3 +132,14 @@ def test_a_server_that_cannot_undo_a_write_proposes_nothing(
     with pytest.raises(HeadLost):
         bench.leader.machine.turn()
     assert not bench.leader.proposals()
+
+
+@pytest.mark.parametrize("copies", [1, 3])
+def test_statements_that_fail_half_way_leave_nothing(copies: int) -> None:
+    bench = Branches()
+    query = "CREATE (:Half) WITH 1 AS one MATCH (h:Half) WITH count(h) AS n RETURN 1 / (n - n)"
+    writes = [bench.write(query, database="one") for _ in range(copies)]
+    bench.settle()
+    replies = bench.leader.take()
+    assert {code(replies[write.id]) for write in writes} == {"ArithmeticError"}
+    assert_head_is_the_log(bench)
