@@ -13,10 +13,10 @@ from rayft.actors.transfer.mapping.options import RELATIONSHIPS, NamedTable
 from rayft.actors.transfer.mapping.profiles import Profile
 from rayft.actors.transfer.tables.csv_columns import NATIVE
 
-__all__ = ["Draft"]
+__all__ = ["KEY_NAMES", "Draft"]
 
 _KEY_TYPES: Final = ("string", "long", "uuid", NATIVE)
-_KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), ("slug",))
+KEY_NAMES: Final = (("sku",), ("isbn",), ("iata",), ("username",), ("login",), ("slug",))
 
 
 @dataclass(eq=False)
@@ -79,7 +79,7 @@ class Draft:
             if any(draft._claim(name) > self._claim(name) for draft in others):
                 other = max(other, 1)
             if not names.is_id_like(name):
-                rank = 4 if names.words(name) in _KEY_NAMES and not other else None
+                rank = 4 if names.words(name) in KEY_NAMES and not other else None
             elif not names.stem(name):
                 rank = 0 if names.words(name) in (("id",), ("pk",)) else 2
             elif own == 3 or (own == 1 and other <= 1 and place == 0):

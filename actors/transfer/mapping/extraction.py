@@ -12,7 +12,7 @@ from typing import Final
 
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.mapping import names
-from rayft.actors.transfer.mapping.drafts import Draft
+from rayft.actors.transfer.mapping.drafts import KEY_NAMES, Draft
 from rayft.actors.transfer.mapping.model import Reference
 from rayft.actors.transfer.mapping.options import Choice
 
@@ -35,7 +35,7 @@ def extract_nodes(draft: Draft, chosen: dict[str, str], taken: Collection[str]) 
         name
         for name in draft.id_columns
         if name not in referring
-        and names.is_id_like(name)
+        and (names.is_id_like(name) or names.words(name) in KEY_NAMES)
         and names.stem(name)
         and 0 < profile.distinct_share(name) <= _DISTINCT_SHARE_MAX
     ]
