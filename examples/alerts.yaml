@@ -50,6 +50,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: The leader refuses writes, because memory or disks are nearly full. See memgraph_ha status.
+      - alert: RayftStandbyIsBehind
+        expr: min by (job, namespace, cluster) (rayft_standby_healthy) == 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: This standby lacks data of its source, so a take-over would lose it.
+          description: memgraph_ha status names the databases, and says whether memgraph_ha follow runs.
       - alert: RayftMemoryFillsUp
         expr: rayft_data_memory_bytes / rayft_memory_limit_bytes > 0.6
         for: 10m

@@ -13,9 +13,10 @@ from pathlib import Path
 from typing import BinaryIO
 
 from rayft.actors.errors import RayftError
-from rayft.actors.storage.backup_file import MAGIC, BackupHead, read_backup_head
+from rayft.actors.storage.backup_file import BLOCKS, MAGIC, BackupHead, read_backup_head
+from rayft.actors.storage.backup_manifest import Wanted
 from rayft.actors.storage.disk import sync, sync_directory
-from rayft.actors.storage.snapshot_file import FileReader
+from rayft.actors.storage.snapshot_file import FileReader, read_parts
 from rayft.graph.errors import CorruptionError
 
 __all__ = [
@@ -23,6 +24,7 @@ __all__ = [
     "HEAD_BYTES_MAX",
     "BackupRefused",
     "ShowProgress",
+    "checked_rows",
     "damage_refused",
     "inspect_backup",
     "inspect_file",
@@ -41,6 +43,19 @@ ShowProgress = Callable[[int, int], None]  # bytes so far, bytes in all (0: not 
 
 class BackupRefused(RayftError):
     """A backup file cannot be read or written. Nothing was changed."""
+
+
+def checked_rows(rows: Iterable[bytes], wanted: Wanted) -> Iterator[bytes]:
+    """The rows of BACKUP DATABASE. Raises ``BackupRefused`` if the server ignored ``wanted``."""
+    for number, row in enumerate(rows):
+        if not number and (wanted.users or wanted.branches):
+            with damage_refused("the server's answer"):
+                head = read_backup_head(FileReader(*read_parts([row]), MAGIC))
+            if head.format <= BLOCKS:
+                raise BackupRefused(
+                    "the server runs an older version, which cannot save users or branches"
+                )
+        yield row
 
 
 def receive_backup(

@@ -25,7 +25,7 @@ from math import inf
 import msgspec
 from msgspec import structs
 
-from rayft.actors.backup.file_names import name_at
+from rayft.actors.backup.file_names import made_at, name_at
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.locations import Location
 
@@ -33,6 +33,7 @@ __all__ = ["LIFE_SECONDS", "Lease"]
 
 LIFE_SECONDS = 3_600.0
 RENEW_SECONDS = 60.0
+_AHEAD_MAX = timedelta(minutes=1)
 _NAME = re.compile(r"rayft-[0-9a-f]{16}\.lease")
 
 
@@ -69,6 +70,9 @@ class Lease:
 
     def claim_name(self, moment: datetime) -> str:
         """A name for a backup of ``moment`` or just after it, which nobody else has or takes."""
+        # An earlier backup may have had to take a later name, and this one must sort behind it.
+        taken = map(made_at, self.location.names())
+        moment = max([moment, *(one for one in taken if one - moment < _AHEAD_MAX)])
         while True:
             name = name_at(moment)
             self._announce(structs.replace(self._intent, backup=name))

@@ -9,6 +9,10 @@ A backup and the log behind it belong together. The backup is made at a server t
 is archived by then, and the next log file names it (``LogHead.backup``). If entries are gone before
 they were archived, the chain ends, and the next one begins with a new backup (``wants_backup``).
 A reset of a database asks for a backup, too: it replays only on one that is older than its state.
+So does a restore, which replays only on one from before its upload.
+
+Changes of users and roles are archived, since they hold denials. The hashes of passwords are
+blanked unless the schedule saves users.
 """
 
 from __future__ import annotations
@@ -17,13 +21,15 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from io import BytesIO
 
+from rayft.actors.auth.passwords import blank_hashes
 from rayft.actors.backup.file_names import log_name_at, made_at
 from rayft.actors.backup.files import HEAD_BYTES_MAX, BackupRefused
 from rayft.actors.backup.locations import Location
-from rayft.actors.raft.messages import Entry
+from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.state_machine.committed_entries import CommandAssembler, whole_count
-from rayft.actors.state_machine.log_commands import is_reset
+from rayft.actors.state_machine.log_commands import is_about_users, is_reset, is_restore_end
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.actors.storage.log_file import (
     LogHead,
@@ -69,11 +75,13 @@ class LogArchiver:
         ask: AskLog,
         *,
         report: Callable[[str], None],
+        with_passwords: bool = False,
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
     ) -> None:
         self._location = location
         self._ask = ask
         self._report = report
+        self._with_passwords = with_passwords
         self._now = now
         self._lock = threading.Lock()
         self._stopped = threading.Event()
@@ -87,7 +95,7 @@ class LogArchiver:
         # Whether the cluster has answered, and no chain has begun, since the last backup began.
         self._connects = False
         self._unconnected = False  # the newest backup is not part of the chain
-        self._reset_index = 0  # of the newest entry that has reset a database
+        self._reset_index = 0  # of the newest entry that has reset or restored a database
         self.wants_backup = False  # nothing can be restored from this log before there is one
 
     @property
@@ -250,17 +258,32 @@ class LogArchiver:
         end = whole_count(self._fresh)
         if not end and not even_if_empty:
             return
-        ready = self._fresh[:end]
+        ready = self._fresh[:end] if self._with_passwords else _without_passwords(self._fresh[:end])
         head = _with_entries(self._written, ready)
         sections = self._sections + [pack(data) for data in _pieces(ready)]
         self._location.write(self._name, write_log_file(head, sections))
         self._head, self._sections, self._fresh = head, sections, self._fresh[end:]
         self._latest_ms = max(self._latest_ms, head.latest_ms)
         for command in CommandAssembler().of(ready):
-            if is_reset(command.payload):
+            if is_reset(command.payload) or is_restore_end(command.payload):
                 self._reset_index = command.index
         if sum(map(len, sections)) >= FILE_BYTES:
             self._next_file(head)
+
+
+def _without_passwords(entries: list[Entry]) -> list[Entry]:
+    """The entries of whole commands, with blank hashes. A hash may span two entries."""
+    entries, places = entries.copy(), []
+    for place, entry in enumerate(entries):
+        if entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND):
+            places.append(place)
+        if entry.kind in (EntryKind.COMMAND, EntryKind.NOOP):
+            if places and is_about_users(entries[places[0]].data):
+                data = BytesIO(blank_hashes(b"".join(entries[one].data for one in places)))
+                for one in places:
+                    entries[one] = entries[one]._replace(data=data.read(len(entries[one].data)))
+            places = []
+    return entries
 
 
 def _with_entries(head: LogHead, entries: list[Entry]) -> LogHead:

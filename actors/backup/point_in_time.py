@@ -14,47 +14,53 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from itertools import takewhile
-from typing import BinaryIO
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from msgspec import structs
-
-from rayft.actors import formats
-from rayft.actors.backup.catalog import log_heads
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.locations import Location
+from rayft.actors.backup.replaying import ReplayedBackup
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.scratch import Scratch
-from rayft.actors.databases.directory import FIRST, DatabaseRecord, Directory
 from rayft.actors.raft.messages import Entry
 from rayft.actors.state_machine import log_commands
 from rayft.actors.state_machine.committed_entries import CommandAssembler
 from rayft.actors.state_machine.replica import Replica
-from rayft.actors.storage.backup_file import (
-    BackupHead,
-    DatabasesHead,
-    LogPlace,
-    write_databases,
-    write_graph,
-)
 from rayft.actors.storage.log_file import LogHead, read_log_file
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.store import Root
 
 __all__ = [
     "Chain",
     "Plan",
+    "ReplayStopped",
     "chains_of",
     "cut_of",
+    "has_changes",
     "moment_of",
+    "moment_text",
     "plan_restore",
-    "read_chains",
     "replay",
     "spans_text",
-    "write_replayed",
 ]
+
+_MILLISECOND = timedelta(milliseconds=1)
+
+
+class ReplayStopped(BackupRefused):
+    """The log can be applied only up to ``index``, which gives the state of ``moment``."""
+
+    def __init__(self, reason: str, index: int, moment: datetime, *, is_damage: bool) -> None:
+        super().__init__(f"the archived log leads only to {moment_text(moment)}: {reason}")
+        self.index, self.moment, self.is_damage = index, moment, is_damage
+
+
+class _DamagedLog(BackupRefused):
+    """A log file has a sound head, and damaged entries."""
+
+    def __init__(self, text: str, head: LogHead) -> None:
+        super().__init__(text)
+        self.head = head
 
 
 def moment_of(text: str) -> datetime:
@@ -94,6 +100,12 @@ class Chain:
         """The time up to which the chain holds all committed transactions."""
         return _moment(max(head.latest_ms for _, head in self.files))
 
+    def plan(self, backup: str, moment: datetime | None = None) -> Plan:
+        """The way from one of the backups to a moment, or else to the end."""
+        index, made = self.backups[backup]
+        files = [(name, head) for name, head in self.files if head.last > index]
+        return Plan(backup, index, made, tuple(_up_to(files, moment or self.end)))
+
 
 def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
     """Group the heads of all log files, in the order of their names, into chains."""
@@ -105,17 +117,9 @@ def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
             chains.append(chain)
         chain.files.append((name, head))
         chain.last = max(chain.last, head.last)
-        if head.backup:
+        if head.backup and head.backup_index >= chain.files[0][1].after:  # or a file is lost
             chain.backups[head.backup] = head.backup_index, _moment(head.backup_ms)
     return chains
-
-
-def read_chains(location: Location) -> list[Chain]:
-    """The chains in a location. Raises ``BackupRefused``."""
-    heads = log_heads(location)
-    if heads.unreadable:
-        raise BackupRefused(min(heads.unreadable.values()))
-    return chains_of(heads.readable.items())
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +128,7 @@ class Plan:
 
     backup: str
     after: int
+    made: datetime
     files: tuple[tuple[str, LogHead], ...]
 
 
@@ -136,13 +141,12 @@ def plan_restore(chains: Sequence[Chain], names: Sequence[str], moment: datetime
     for chain in chains:
         if not chain.files or moment > chain.end:
             continue
-        for backup, (index, made) in chain.backups.items():
+        for backup, (_, made) in chain.backups.items():
             if backup in names and made <= moment:
-                files = [(name, head) for name, head in chain.files if head.last > index]
-                plans.append(Plan(backup, index, tuple(_up_to(files, moment))))
+                plans.append(chain.plan(backup, moment))
     if not plans:
         raise BackupRefused(
-            f"the graph of {_text(moment)} cannot be restored from here. "
+            f"the graph of {moment_text(moment)} cannot be restored from here. "
             f"{spans_text(chains, names)}"
         )
     return sorted(plans, key=lambda plan: plan.backup, reverse=True)
@@ -156,20 +160,20 @@ def _up_to(files: list[tuple[str, LogHead]], moment: datetime) -> list[tuple[str
 
 
 def spans_text(chains: Sequence[Chain], names: Sequence[str]) -> str:
-    """Which moments can be restored, as a sentence."""
+    """Which moments the heads of the log files cover, as a sentence."""
     spans = []
     for chain in chains:
         made = [moment for name, (_, moment) in chain.backups.items() if name in names]
         if made and min(made) <= chain.end:
-            spans.append(f"from {_text(min(made))} to {_text(chain.end)}")
+            spans.append(f"from {moment_text(min(made))} to {moment_text(chain.end)}")
     if not spans:
         return "There is no archived log behind a backup, so only the backups can be restored"
-    return f"Every moment can be restored {', and '.join(spans)}"
+    return f"The archived log reaches {', and '.join(spans)}"
 
 
 def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) -> int:
     """The log index after which to cut for ``moment``, given the commands' (index, time)."""
-    moment_ms = moment.timestamp() * 1000
+    moment_ms = (moment - _moment(0)) // _MILLISECOND
     cut, score, best = after, 0, 0
     for index, time_ms in commands:
         if time_ms:
@@ -180,38 +184,55 @@ def cut_of(commands: Iterable[tuple[int, int]], moment: datetime, after: int) ->
 
 
 def replay(
-    location: Location, plan: Plan, backup: SavedBackup, moment: datetime, scratch: Scratch
-) -> Replica:
-    """Apply the archived log to a backup's graphs up to ``moment``. Raises ``BackupRefused``."""
-    contents, roots = backup.contents, backup.load(scratch)
-    cut = _cut(location, plan, moment)
-    replica = Replica()
-    replica.has_branches = False
-    directory = contents.directory
-    if isinstance(contents.head, DatabasesHead):
-        replica.format = formats.DATABASES
-    else:
-        root = roots[FIRST.number]
-        directory = Directory(
-            [structs.replace(FIRST, uuid=root.database, capture=root.changes.mode)]
-        )
-    replica.databases.restore(directory, roots)
-    scratch.graphs = {}
-    replica.applied_index = plan.after
-    replica.begin_pasts()  # a reset in the log names an earlier state
+    location: Location,
+    plan: Plan,
+    backup: SavedBackup,
+    moment: datetime | None,
+    scratch: Scratch,
+    *,
+    branches: bool = False,
+) -> ReplayedBackup:
+    """Apply the archived log to a backup, up to ``moment`` or else to the plan's end.
+
+    Raises ``ReplayStopped``, or ``BackupRefused`` for the backup itself.
+    """
+    replica = ReplayedBackup(backup, scratch, branches=branches)
+    if replica.applied_index != plan.after:
+        raise BackupRefused(f"{backup.name} is not the backup that the archived log names")
+    commands, reached, next_ms = CommandAssembler(), plan.after, 0
     try:
+        cut = None if moment is None else _cut(location, plan, moment)
         _stage_earlier_parts(replica, location, plan)
         for entry in _entries(location, plan.files, plan.after):
-            if entry.index > cut:
+            if cut is not None and entry.index > cut:
                 break
-            replica.apply(entry)
-            if scratch.is_due(len(entry.data)):
-                heads = {one.record.number: one.head for one in replica.databases.open}
-                kept = replica.pasts.shelf.changes.items()
-                scratch.store(heads | {n: root for n, root in kept if isinstance(root, Root)})
+            next_ms = max([next_ms, *(command.time_ms for command in commands.of([entry]))])
+            replica.replay(entry)
+            reached = entry.index
+    except _DamagedLog as error:
+        end = _moment(error.head.earliest_ms - 1) if error.head.count else _moment(next_ms)
+        raise ReplayStopped(
+            str(error), reached, max(end, plan.made - _MILLISECOND), is_damage=True
+        ) from error
     except GraphError as error:
-        raise BackupRefused(f"the archived log cannot be applied: {error.message}") from error
+        reason = f"the next entry cannot be applied to {plan.backup}, because {error.message}"
+        raise ReplayStopped(reason, reached, _moment(next_ms - 1), is_damage=False) from error
     return replica
+
+
+def has_changes(location: Location, files: Iterable[tuple[str, LogHead]], after: int) -> bool:
+    """Whether log files may have more after an index than what an idle cluster writes."""
+    idle = (
+        log_commands.LogArchived
+        | log_commands.DigestAsked
+        | log_commands.DigestAgreed
+        | log_commands.StandbyReported
+    )
+    commands = CommandAssembler().of(_entries(location, files, after))
+    try:
+        return any(not isinstance(log_commands.decode(one.payload), idle) for one in commands)
+    except (BackupRefused, CorruptionError):
+        return True
 
 
 def _stage_earlier_parts(replica: Replica, location: Location, plan: Plan) -> None:
@@ -222,21 +243,6 @@ def _stage_earlier_parts(replica: Replica, location: Location, plan: Plan) -> No
             part = log_commands.decode(command.payload)
             assert isinstance(part, log_commands.StagedPart)
             replica.staged.add(part, 0)
-
-
-def write_replayed(file: BinaryIO, replica: Replica, made: BackupHead, moment: datetime) -> None:
-    """Write replayed databases as a backup file. ``made`` is the backup that they began with."""
-    databases = replica.databases
-    place = LogPlace(replica.applied_index, replica.applied_term or made.term, made.cluster_id)
-    created = moment.astimezone(UTC).replace(tzinfo=None).isoformat()
-
-    def graph_of(record: DatabaseRecord) -> Root:
-        return databases.named(record.name).view()
-
-    if replica.format < formats.DATABASES and len(databases.directory) == 1:
-        file.writelines(write_graph(databases.default.view(), place, created))
-    else:
-        file.writelines(write_databases(databases.directory, graph_of, place, created))
 
 
 def _cut(location: Location, plan: Plan, moment: datetime) -> int:
@@ -254,11 +260,11 @@ def _entries(
 ) -> Iterator[Entry]:
     """Yield the entries of log files after the index ``after``, each once."""
     last = after
-    for name, _ in files:
+    for name, head in files:
         try:
             _, entries = read_log_file(location.read(name))
         except CorruptionError as error:
-            raise BackupRefused(f"{name} is damaged: {error.message}") from error
+            raise _DamagedLog(f"{name} is damaged: {error.message}", head) from error
         for entry in entries:
             if entry.index > last:
                 last = entry.index
@@ -269,5 +275,6 @@ def _moment(time_ms: int) -> datetime:
     return datetime.fromtimestamp(time_ms / 1000, UTC)
 
 
-def _text(moment: datetime) -> str:
-    return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC"
+def moment_text(moment: datetime) -> str:
+    """A moment as ``--until`` takes it, exact to the millisecond as the log's times are."""
+    return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M:%S.%f}"[:-3].removesuffix(".000") + " UTC"

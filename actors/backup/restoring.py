@@ -1,7 +1,9 @@
 """Restores the databases of a backup into a cluster, one after the other.
 
 Everything that can be foreseen is checked before the first change. Then each database is created if
-it is missing, and its graph is replaced atomically. A database that the backup lacks is left alone.
+it is missing, and gets its denials. Then its graph is replaced atomically, together with its
+branches. Users come last, so that no program logs on to half a cluster. A database that the backup
+lacks is left alone.
 
 Settings and aliases come from the backup if all of a cluster's databases are restored, or if a
 database has to be created. A copy under another name gets no aliases, and is online and writable.
@@ -12,10 +14,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from typing import Any
 
 from msgspec import structs
 
+from rayft.actors.backup.access import SavedAccess
 from rayft.actors.backup.files import BackupRefused, ShowProgress
 from rayft.actors.backup.remote_directory import (
     SET_FALLBACK,
@@ -35,8 +39,11 @@ from rayft.actors.databases.directory import (
 )
 from rayft.actors.errors import RayftError
 from rayft.actors.storage.backup_file import BackupHead, Contents, DatabasesHead
+from rayft.actors.storage.backup_manifest import Wanted, graph_records
 
-__all__ = ["Choice", "PartlyRestored", "Restored", "restore_backup"]
+__all__ = ["NEVER_SAVED", "Choice", "PartlyRestored", "Restored", "check_holds", "restore_backup"]
+
+NEVER_SAVED = "user-defined functions, past states, captured changes"
 
 
 class PartlyRestored(RayftError):
@@ -47,9 +54,11 @@ class PartlyRestored(RayftError):
 class Choice:
     """Which databases of a backup are restored, and how."""
 
-    only: str = ""  # one database of the backup; empty for all
+    only: str = ""  # one database of the backup; empty for all, and ``system`` for none
     target: str = ""  # another name for it
     replace: bool = False  # a database that is not empty may be overwritten
+    users: bool = False  # with roles and privileges
+    branches: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +68,7 @@ class Restored:
     head: BackupHead
     names: tuple[str, ...]  # of the databases in the cluster that were restored
     remarks: tuple[str, ...]  # what else the user should know
+    warnings: tuple[str, ...] = ()  # who may now read what was hidden
 
 
 def restore_backup(
@@ -70,20 +80,55 @@ def restore_backup(
     database has changed, unless the outcome of the last statement is unknown.
     """
     contents = backup.contents
+    check_holds(backup, choice)
     restore = _Restore(contents, run, choice, progress)
-    graphs = backup.graphs({record.number for record in restore.targets})
+    records = graph_records(restore.targets, contents.manifest if choice.branches else None)
+    graphs = backup.graphs({record.number for record in records})
     restore.check()
     try:
         restore.send(graphs)
         restore.finish()
     except Exception as error:
-        if not restore.done and not restore.created:
+        if not (restore.done or restore.created or restore.access.has_changed):
             raise
         raise PartlyRestored(restore.progress_text(error)) from error
     names = tuple(restore.targets.values())
     if restore.is_whole and (others := sorted(set(restore.existing.values()) - set(names))):
         restore.remarks.append(f"not in the backup, and left as they are: {listed(others)}")
-    return Restored(contents.head, names, tuple(restore.remarks))
+    remarks = (*restore.remarks, *restore.access.remarks, *_left_out(contents, choice))
+    return Restored(contents.head, names, remarks, tuple(restore.access.warnings))
+
+
+def check_holds(backup: SavedBackup, choice: Choice) -> None:
+    """Raise ``BackupRefused`` if users or branches are asked for, and a backup lacks them."""
+    holds = backup.contents.manifest.holds if backup.contents.manifest else Wanted()
+    for what, is_lacking in (
+        ("users", choice.users and not holds.users),
+        ("branches", choice.branches and not holds.branches),
+    ):
+        if is_lacking:
+            raise BackupRefused(
+                f"{backup.name} has no {what}, because it was made without --{what}. Restore it "
+                "without them, or choose another backup"
+            )
+
+
+def _left_out(contents: Contents, choice: Choice) -> Iterator[str]:
+    manifest = contents.manifest
+    holds = manifest.holds if manifest else Wanted()
+    lacking = []
+    for what, flag, is_chosen, is_held in (
+        ("users, roles, grants", "--users", choice.users, holds.users),
+        ("branches", "--branches", choice.branches, holds.branches),
+    ):
+        if not is_held:
+            lacking.append(what)
+        elif not is_chosen:
+            yield f"left out: {what}. {flag} restores them"
+    if manifest and manifest.omitted_branches and choice.branches:
+        names = listed(manifest.omitted_branches)
+        yield f"left out: the branches {names}, which begin before the oldest backup"
+    yield f"not in the backup: {', '.join([*lacking, NEVER_SAVED])}"
 
 
 class _Restore:
@@ -93,6 +138,7 @@ class _Restore:
         self, contents: Contents, run: Run, choice: Choice, progress: ShowProgress
     ) -> None:
         self._uploader = Uploader(replace=choice.replace, progress=progress)
+        self.access = SavedAccess(contents, run, with_users=choice.users)
         self._contents = contents
         self._run = run
         self._choice = choice
@@ -103,6 +149,9 @@ class _Restore:
         self._present = read_directory(run)
         # The names of the cluster's databases, by their names and aliases.
         self.existing = {name: each.name for each in self._present for name in each.names}
+        self._branches: dict[int | None, list[DatabaseRecord]] = {}  # by parent
+        for branch in contents.manifest.branches if contents.manifest and choice.branches else ():
+            self._branches.setdefault(branch.parent, []).append(branch)
         self.done: list[str] = []
         self.created: list[str] = []
         self.remarks: list[str] = []
@@ -122,22 +171,30 @@ class _Restore:
                         f"'{alias}' is a database in this cluster, and an alias of '{name}' in the "
                         "backup. Rename that database first"
                     )
-            if holder and len(self.targets) > 1:
-                self._uploader.check(partial(self._run, name))
+            if holder:
+                branches = self._branches.get(record.number, ())
+                self._uploader.check(partial(self._run, name), branches)
+        if self._choice.users:
+            self.access.check_users()
 
     def send(self, graphs: Iterator[tuple[int, SavedGraph]]) -> None:
         """Create the missing databases, and replace the graphs."""
-        names = {record.number: name for record, name in self.targets.items()}
+        records = {record.number: record for record in self.targets}
         for number, graph in graphs:
-            name = names[number]
+            name, branches = self.targets[records[number]], self._branches.get(number, ())
             if name not in self.existing:
                 self._command("CREATE DATABASE $name", name=name)
                 self.created.append(name)
-            self._uploader.send(graph, partial(self._run, name))
+            self.access.restore_denials(records[number], name)
+            of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
+            self._uploader.send(graph, partial(self._run, name), branches, of_branches)
+            if branches:
+                names = [branch.name.partition("@")[2] for branch in branches]
+                self.remarks.append(f"restored the branches of {name}: {listed(names)}")
             self.done.append(name)
 
     def finish(self) -> None:
-        """Give the databases their settings and aliases."""
+        """Give the databases their settings and aliases, and then restore the users."""
         for record, name in self.targets.items():
             present = self._present.named(name) or DatabaseRecord(0, name)
             is_copy = name != record.name
@@ -147,6 +204,9 @@ class _Restore:
             for alias in self._aliases(record, name):
                 self._command(alias_statement(self._present, alias), alias=alias, name=name)
         self._keep_fallback()
+        if self._choice.users:
+            others = dict.fromkeys(self._contents.directory, "")
+            self.access.restore_users({**others, **self.targets})
 
     def _keep_fallback(self) -> None:
         """Let programs that have fallen back to the default database go on finding it."""
@@ -209,6 +269,10 @@ def _reason(error: Exception) -> str:
 
 def _targets(contents: Contents, choice: Choice) -> Mapping[DatabaseRecord, str]:
     """The chosen databases of a backup, with their names in the cluster."""
+    if choice.only.lower() == SYSTEM_DATABASE:
+        if not choice.users or choice.target or choice.branches:
+            raise BackupRefused("the database system has only users and roles. Use --users alone")
+        return {}
     records = list(contents.directory)
     names = listed([record.name for record in records])
     if choice.only:

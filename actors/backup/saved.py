@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
@@ -24,9 +25,11 @@ from rayft.actors.storage.backup_file import (
     write_graph,
 )
 from rayft.actors.storage.packed_blocks import BlockPacker, PackedBlock
+from rayft.actors.storage.uploaded_blocks import UploadedBlocks
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import VERSION
 
-__all__ = ["GraphInFile", "GraphInPacks", "SavedBackup", "SavedGraph"]
+__all__ = ["GraphInFile", "GraphInPacks", "SavedBackup", "SavedGraph", "opened_saved"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,10 +45,10 @@ class GraphInFile:
         with damage_refused(self.backup):
             return read_graph_file(self.pieces, scratch.load_image)
 
-    def blocks(self, scratch: Scratch) -> tuple[str, Iterable[PackedBlock]]:
-        """The graph's UUID, and its blocks, the top one last."""
+    def blocks(self, scratch: Scratch, version: int = VERSION) -> tuple[str, Iterable[PackedBlock]]:
+        """The graph's UUID, and its blocks of ``version`` at most, the top one last."""
         root = self.load(scratch)
-        return root.database, BlockPacker(set()).pack(root)
+        return root.database, BlockPacker(set(), version).pack(root)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +67,16 @@ class GraphInPacks:
         root.database = uuid
         return root
 
-    def blocks(self, scratch: Scratch) -> tuple[str, Iterable[PackedBlock]]:
+    def blocks(self, scratch: Scratch, version: int = VERSION) -> tuple[str, Iterable[PackedBlock]]:
         *others, top = self.listed.names
         read = self.packs.read
+        if version < VERSION:
+            with damage_refused(self.backup):
+                alone = UploadedBlocks()
+                alone.add(read([top], self.backup))
+                is_too_new = alone.root_version() > version
+            if is_too_new:
+                return self.listed.uuid, BlockPacker(set(), version).pack(self.load(scratch))
         return self.listed.uuid, chain(read(others, self.backup), read([top], self.backup))
 
 
@@ -115,10 +125,10 @@ class SavedBackup:
             for _, graph in self.graphs():
                 graph.load(scratch)
 
-    def load(self, scratch: Scratch) -> dict[int, Root]:
-        """Load and verify all graphs, by the numbers of their databases."""
+    def load(self, scratch: Scratch, numbers: Collection[int] | None = None) -> dict[int, Root]:
+        """Load and verify some or all graphs, by the numbers of their databases."""
         scratch.graphs = {}
-        for number, graph in self.graphs():
+        for number, graph in self.graphs(numbers):
             scratch.graphs[number] = graph.load(scratch)
         return scratch.graphs
 
@@ -136,3 +146,10 @@ class SavedBackup:
             head.only,
             self.contents.manifest,
         )
+
+
+@contextmanager
+def opened_saved(location: Location, name: str) -> Iterator[SavedBackup]:
+    """A backup in a location, for the length of a ``with`` block."""
+    with location.local_copy(name) as file:
+        yield SavedBackup(file, location.describe(name), location)

@@ -14,7 +14,8 @@ it. So whoever is lost, on either side or in between, no transaction is left out
 
 The source's followers are asked first, to spare its leader. But a follower may be dead, or behind
 the standby, so whatever it fails to answer the leader is asked. The position is always read from
-the standby's leader. Only a leader's refusal ends the following; all else is tried again.
+the standby's leader. If the source's leader cannot continue the copy, another copy is needed
+(``CopyOutdated``). A restore is atomic, so the old copy stays until the new one is whole.
 """
 
 from __future__ import annotations
@@ -28,16 +29,28 @@ from typing import Any, Final, TypeVar
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
+from rayft.actors.backup.access import SavedAccess
 from rayft.actors.backup.files import receive_backup, temporary_file
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.upload import Uploader
 from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
+from rayft.actors.databases.standby_reports import Lag
 from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_manifest import Wanted
 from rayft.bolt import status as codes
 from rayft.bolt.limits import AUTHENTICATED
-from rayft.graph.cypher.procedures.cdc_procedures import INVALID
+from rayft.graph.cypher.procedures.cdc_procedures import DISABLED, INVALID
 
-__all__ = ["NotFollowing", "Progress", "Standby", "cluster_id", "is_transient", "persistently"]
+__all__ = [
+    "CopyOutdated",
+    "NotFollowing",
+    "Progress",
+    "Standby",
+    "cluster_id",
+    "is_transient",
+    "persistently",
+    "run_statement",
+]
 
 # What is applied together. A message to a server has at most 16 MiB.
 BATCH_BYTES: Final = 4 * 2**20
@@ -61,6 +74,10 @@ class NotFollowing(Exception):
     """A standby cannot follow its source. The message says what to do."""
 
 
+class CopyOutdated(NotFollowing):
+    """The source's transactions cannot bring a copy up to date."""
+
+
 @dataclass(frozen=True, slots=True)
 class Progress:
     """How many transactions the standby is behind, and for how many seconds already."""
@@ -70,6 +87,7 @@ class Progress:
     applied: int  # since it was started
     databases: int = 1  # how many are followed
     skipped: tuple[str, ...] = ()  # the databases that are not followed at present
+    lags: tuple[Lag, ...] = ()  # all that is behind, the worst first
 
 
 class Standby:
@@ -95,50 +113,76 @@ class Standby:
         self.applied = 0
         self._claimed = False  # whether this object has stopped the target's writes
         self._caught_up_at = time.monotonic()
+        self._goal = 0, self._caught_up_at  # the source's newest transaction at some time
         self._leader_only_until = 0.0
 
     # ----------------------------------------------------------------- beginning
 
-    def begin(self, *, replace: bool, report: Callable[[str], None]) -> None:
-        """Copy the graph, unless that was done before. It may be called again after an error.
+    def claim(self, *, replace: bool) -> bool:
+        """Stop the writes of clients here, and return whether the database needs a ``copy``.
 
-        Raises ``NotFollowing``, and what the driver raises: clients can write here again only after
-        ``take_over``.
+        It may be called again after an error. Raises ``NotFollowing``, and what the driver raises.
         """
         mode, _, following = self._row(self._target, _STATUS)
         if self._claimed and not following:  # its clients may have written since
-            raise NotFollowing("it has taken over while the graph was being copied")
-        if following and mode != "OFF" and not replace:
-            report("going on")  # if this is another database, it will not know the position
-            return
-        if cluster_id(self._source) == cluster_id(self._target):
-            raise NotFollowing(f"the servers at {self._address} belong to the same cluster")
+            raise NotFollowing("it has taken over")
+        if not following or (replace and following != self._address):
+            values = {"source": self._address, "replace": replace}
+            self._run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
+        self._claimed = True
+        return replace or not following or mode == "OFF"
+
+    def copy(self, source_id: str, report: Callable[[str], None]) -> None:
+        """Replace the graph by that of the source, which must be the cluster ``source_id``."""
+        self._check_source(source_id)
         if self._row(self._source, _STATUS)[0] == "OFF":
             capture = "ALTER DATABASE $name SET OPTION txLogEnrichment 'DIFF'"
             self._run(self._source, capture, {"name": self._database})
             report(f"{self._address} captures changes from now on")
-        values = {"source": self._address, "replace": replace}
-        self._run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
-        self._claimed, self._idle_at = True, ""
-        self._copy(report)
-
-    def _copy(self, report: Callable[[str], None]) -> None:
+        self._idle_at, self._goal = "", (0, time.monotonic())
         with temporary_file() as file:
 
             def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
                 # Any server may make the backup, but not one that captures no changes yet.
                 session.run(neo4j.Query("CALL db.cdc.current()", timeout=timeout)).consume()
-                return receive_backup(file, (row["part"] for row in session.run("BACKUP DATABASE")))
+                rows = session.run("BACKUP DATABASE", Wanted().parameters())
+                return receive_backup(file, (row["part"] for row in rows))
 
             head = self._read_source(back_up)
-            with self._target.session(database=self._database) as session:
-
-                def step(statement: str, values: dict[str, Any]) -> list[list[Any]]:
-                    return [record.values() for record in session.run(statement, values)]
-
-                for _, graph in SavedBackup(file).graphs():
-                    Uploader(replace=True).send(graph, step)
+            self._check_source(source_id)
+            saved, run = SavedBackup(file), partial(run_statement, self._target)
+            access = SavedAccess(saved.contents, run)
+            for record, (_, graph) in zip(saved.contents.directory, saved.graphs(), strict=True):
+                access.restore_denials(record, self._database)
+                Uploader(replace=True, follows=True).send(graph, partial(run, self._database))
+        for warning in access.warnings:
+            report(warning)
         report(f"copied {head.nodes:,} nodes and {head.relationships:,} relationships")
+
+    def _check_source(self, source_id: str) -> None:
+        if cluster_id(self._source) != source_id:
+            raise NotFollowing(f"another cluster answers at {self._address} now")
+
+    def is_copy(self) -> bool:
+        """Whether the database follows another one, and has a whole copy of it."""
+        mode, _, following = self._row(self._target, _STATUS)
+        return bool(following) and mode != "OFF"
+
+    def is_continued(self, position: str = "") -> bool:
+        """Whether the source has the transactions behind a position, or behind the copy here."""
+        query = "CALL rayft.changes.records($since) YIELD id RETURN id LIMIT 1"
+        values = {"since": position or self.position()}
+        try:
+            self._run(self._source, query, values)
+        except Neo4jError as error:
+            if error.code not in (INVALID, DISABLED, codes.DATABASE_NOT_FOUND):
+                raise
+            return False
+        return True
+
+    def newest(self) -> int:
+        """The number of the newest transaction here."""
+        return int(self._row(self._target, _STATUS)[1])
 
     def followed(self) -> str:
         """The address of the cluster that the database follows; empty if it follows none."""
@@ -157,30 +201,31 @@ class Standby:
     def step(self) -> Progress:
         """Apply one batch of what has come, and return the lag.
 
-        Errors of either side are raised as they come. Then it can be called again.
+        Raises ``CopyOutdated``, and the errors of either side. Then it can be called again.
         """
-        if self._idle_at and self._read_source(_current) == self._idle_at:
+        if self._idle_at and self._read_changes(_current) == self._idle_at:
             self._caught_up_at = time.monotonic()
+            self._goal = 0, self._caught_up_at
             return Progress(0, 0.0, self.applied)
-        since = self._position()
-        records = self._next_records(since)
+        since = self.position()
+        records = self._read_changes(partial(_records, since=since))
         if records:
             self._apply(since, records)
         self._idle_at = "" if records else since
         return self._progress()
 
-    def _position(self) -> str:
+    def position(self) -> str:
+        """The identifier of the newest change here."""
         return str(self._row(self._target, "CALL db.cdc.current()")[0])
 
-    def _next_records(self, since: str) -> list[bytes]:
+    def _read_changes(self, read: Read[T]) -> T:
         try:
-            return self._read_source(partial(_records, since=since))
+            return self._read_source(read)
         except Neo4jError as error:
-            if error.code != INVALID:
+            if error.code not in (INVALID, DISABLED):
                 raise
-            raise NotFollowing(
-                f"{self._address} does not have the next changes any more ({error.message}). "
-                "Copy its graph again with --replace"
+            raise CopyOutdated(
+                "it was reset or replaced at the source, or the next changes are no longer kept"
             ) from None
 
     def _apply(self, since: str, records: list[bytes]) -> None:
@@ -189,7 +234,7 @@ class Standby:
             self._run(self._target, "CALL rayft.follow.apply($from, $records)", values)
         except Neo4jError as error:
             # An attempt whose answer was lost may have been committed after the position was read.
-            late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self._position() != since
+            late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self.position() != since
             if not late or not self.followed():
                 raise
         else:
@@ -197,10 +242,10 @@ class Standby:
 
     def _progress(self) -> Progress:
         newest = self._read_source(_newest)
-        behind = max(0, newest - self._row(self._target, _STATUS)[1])
-        now = time.monotonic()
-        if not behind:
-            self._caught_up_at = now
+        own, now = self.newest(), time.monotonic()
+        behind = max(0, newest - own)
+        if not behind or own >= self._goal[0]:  # under steady writes, some are always on their way
+            self._caught_up_at, self._goal = self._goal[1] if behind else now, (newest, now)
         return Progress(behind, now - self._caught_up_at, self.applied)
 
     def _read_source(self, read: Read[T]) -> T:
@@ -252,9 +297,8 @@ def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[
     for row in session.run(query, since=since):
         size += len(row["record"])
         if len(row["record"]) > RECORD_BYTES_MAX:
-            raise NotFollowing(
-                f"a transaction of {len(row['record']) >> 20} MiB is too large to be sent. "
-                "Copy the graph again with --replace"
+            raise CopyOutdated(
+                f"a transaction of {len(row['record']) >> 20} MiB is too large to be sent"
             )
         if found and size > BATCH_BYTES:
             break
@@ -262,6 +306,14 @@ def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[
         if len(found) >= BATCH_RECORDS:
             break
     return found
+
+
+def run_statement(
+    driver: neo4j.Driver, database: str, query: str, values: dict[str, Any]
+) -> list[Any]:
+    """Run a statement in autocommit mode, and return its records."""
+    with driver.session(database=database) as session:
+        return list(session.run(query, values))
 
 
 def cluster_id(driver: neo4j.Driver) -> str:
@@ -272,7 +324,10 @@ def cluster_id(driver: neo4j.Driver) -> str:
 
 
 def persistently(work: Callable[[], Iterator[T]], report: Callable[[str], None]) -> Iterator[T]:
-    """Yield what ``work`` yields, and call it again for as long as servers are away."""
+    """Yield what ``work`` yields, and call it again for as long as servers are away.
+
+    ``report`` is called with each new failure.
+    """
     last_failure = ""
     while True:
         try:
@@ -284,7 +339,7 @@ def persistently(work: Callable[[], Iterator[T]], report: Callable[[str], None])
                 raise
             failure = str(getattr(error, "message", None) or error).partition("\n")[0]
             if failure != last_failure:
-                report(f"trying again: {failure}")
+                report(failure)
             last_failure = failure
             time.sleep(RETRY_SECONDS)
 

@@ -2,6 +2,7 @@
 
 A graph goes as blocks, which servers write to their disks as they come. An image in a backup file
 is converted first. Only a cluster with servers of an earlier release is sent the image itself.
+The blocks of a graph's branches follow in the same upload, except for those that they share.
 """
 
 from __future__ import annotations
@@ -9,14 +10,19 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
+from itertools import chain
 from typing import Any
 
-from rayft.actors import limits
+from msgspec import json
+
+from rayft.actors import formats, limits
 from rayft.actors.backup.files import BackupRefused, ShowProgress
 from rayft.actors.backup.saved import GraphInFile, SavedGraph
 from rayft.actors.backup.scratch import Scratch
+from rayft.actors.databases.directory import DatabaseRecord
 from rayft.actors.storage.backup_file import in_pieces
 from rayft.actors.storage.packed_blocks import PackedBlock
+from rayft.actors.storage.roots import root_version
 
 __all__ = ["RunStep", "Uploader"]
 
@@ -32,26 +38,52 @@ RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]  # (statement, paramete
 class Uploader:
     """Restores graphs in one cluster. Methods raise ``BackupRefused``, and what ``run`` raises."""
 
-    def __init__(self, *, replace: bool, progress: ShowProgress = lambda done, size: None) -> None:
+    def __init__(
+        self,
+        *,
+        replace: bool,
+        follows: bool = False,
+        progress: ShowProgress = lambda done, size: None,
+    ) -> None:
         self._replace = replace
+        self._follows = follows  # the databases must be standbys
+        self._format = formats.CHECKPOINTS  # of the log, if the servers take blocks
         self._progress = progress
         self._takes_blocks: bool | None = None
         self._sent_bytes = 0
 
-    def check(self, run: RunStep) -> None:
+    def check(self, run: RunStep, branches: Sequence[DatabaseRecord] = ()) -> None:
         """Begin a restore and cancel it, to raise what ``run`` raises for that."""
-        ((restore, *more),) = self._begin(run, 1, "")
+        ((restore, *more),) = self._begin(run, 1, "", branches)
         run("RESTORE DATABASE CANCEL", {"restore": restore})
         self._takes_blocks = bool(more)
+        self._format = more[1] if len(more) > 1 else formats.CHECKPOINTS
+        if branches and self._format < formats.BACKUP_MANIFESTS:
+            raise BackupRefused(
+                "a server of this cluster runs an older version, which cannot restore branches"
+            )
 
-    def send(self, graph: SavedGraph, run: RunStep) -> None:
-        """Replace the graph of the database in which ``run`` runs statements."""
-        if self._takes_blocks is None:
-            self.check(run)
+    def send(
+        self,
+        graph: SavedGraph,
+        run: RunStep,
+        branches: Sequence[DatabaseRecord] = (),
+        branch_graphs: Iterable[SavedGraph] = (),
+    ) -> None:
+        """Replace the graph of the database in which ``run`` runs statements.
+
+        ``branch_graphs`` has two graphs for each of the ``branches``: its base, and its own.
+        """
+        if self._takes_blocks is None or branches:
+            self.check(run, branches)
         if self._takes_blocks:
             with Scratch() as scratch:
-                uuid, blocks = graph.blocks(scratch)
-                self._send(run, _parts(blocks), 1, uuid)
+                version, tops = root_version(self._format), list[bytes]()
+                uuid, blocks = graph.blocks(scratch, version)
+                if branches:
+                    others = (one.blocks(scratch, version)[1] for one in branch_graphs)
+                    blocks = _with_branches(blocks, others, tops)
+                self._send(run, _parts(blocks), 1, uuid, branches, tops)
         elif isinstance(graph, GraphInFile):
             parts = in_pieces(graph.pieces, limits.RESTORE_PART_BYTES_MAX)
             self._send(run, parts, graph.size, None)
@@ -62,12 +94,23 @@ class Uploader:
                 "--from BACKUP` has made"
             )
 
-    def _begin(self, run: RunStep, size: int, uuid: str | None) -> Sequence[Any]:
+    def _begin(
+        self, run: RunStep, size: int, uuid: str | None, branches: Sequence[DatabaseRecord]
+    ) -> Sequence[Any]:
         values = {"size": size, "replace": self._replace, "blocks": uuid}
+        values |= {"follows": self._follows, "branches": json.encode(branches)}
         return run("RESTORE DATABASE BEGIN", values)
 
-    def _send(self, run: RunStep, parts: Iterable[bytes], size: int, uuid: str | None) -> None:
-        ((restore, *_),) = self._begin(run, size, uuid)
+    def _send(
+        self,
+        run: RunStep,
+        parts: Iterable[bytes],
+        size: int,
+        uuid: str | None,
+        branches: Sequence[DatabaseRecord] = (),
+        tops: Sequence[bytes] = (),
+    ) -> None:
+        ((restore, *_),) = self._begin(run, size, uuid, branches)
         offset = 0
         try:
             for data in parts:
@@ -79,7 +122,23 @@ class Uploader:
             with suppress(Exception):  # the error that led here is the one to show
                 run("RESTORE DATABASE CANCEL", {"restore": restore})
             raise
-        run("RESTORE DATABASE END", {"restore": restore})
+        run("RESTORE DATABASE END", {"restore": restore, "tops": json.encode(tops)})
+
+
+def _with_branches(
+    parent: Iterable[PackedBlock], others: Iterable[Iterable[PackedBlock]], tops: list[bytes]
+) -> Iterator[PackedBlock]:
+    """Yield each block once, and then the parent's top again. ``tops`` gets the others' tops."""
+    sent: set[bytes] = set()
+    lasts = []
+    for blocks in chain([parent], others):
+        for block in blocks:
+            if block.name not in sent:
+                sent.add(block.name)
+                yield block
+        lasts.append(block)
+    tops += [block.name for block in lasts[1:]]
+    yield lasts[0]
 
 
 def _send_part(run: RunStep, values: dict[str, Any]) -> None:

@@ -15,37 +15,45 @@ import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import timedelta
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import click
 import neo4j
+from msgspec import structs
 from neo4j.exceptions import DriverError, Neo4jError
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
-from rayft.actors.backup.catalog import Heads, backup_heads, clusters_of
-from rayft.actors.backup.files import BackupRefused, ShowProgress, temporary_file
+from rayft.actors.backup import choosing
+from rayft.actors.backup.catalog import log_heads, outline_of
+from rayft.actors.backup.files import (
+    BackupRefused,
+    ShowProgress,
+    checked_rows,
+    damage_refused,
+)
 from rayft.actors.backup.incremental import IncrementalBackup
 from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import Location, location_of, resolve
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.point_in_time import (
-    Plan,
+    chains_of,
     moment_of,
-    plan_restore,
-    read_chains,
-    replay,
-    spans_text,
-    write_replayed,
 )
 from rayft.actors.backup.remote_directory import listed
-from rayft.actors.backup.restoring import Choice, PartlyRestored, Restored, restore_backup
-from rayft.actors.backup.saved import SavedBackup
+from rayft.actors.backup.restoring import (
+    NEVER_SAVED,
+    Choice,
+    PartlyRestored,
+    Restored,
+    restore_backup,
+)
+from rayft.actors.backup.saved import SavedBackup, opened_saved
 from rayft.actors.backup.schedule import BackupMetrics, Schedule
 from rayft.actors.backup.scratch import Scratch
+from rayft.actors.backup.verification import restorable_moments
 from rayft.actors.bookmarks import bookmark_of
 from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
@@ -88,11 +96,18 @@ def _group() -> None:
 @click.option(
     "-d", "--database", metavar="NAME", help="Save only this database.  [default: all of them]"
 )
+@click.option(
+    "--users",
+    is_flag=True,
+    help="Also save users, the hashes of their passwords, roles and privileges.",
+)
+@click.option("--branches", is_flag=True, help="Also save the branches of the databases.")
 @click.option("--force", is_flag=True, help="Replace the file if it exists.")
 @click.option(
     "--verify",
     is_flag=True,
-    help="Do not make a backup, but check the one in TARGET: load it and compare its digest.",
+    help="Do not make a backup, but check the one in TARGET: load it and compare its digest. "
+    "In a folder, also replay the archived log.",
 )
 @click.option(
     "--from",
@@ -117,7 +132,14 @@ def _group() -> None:
     "--keep",
     type=click.IntRange(1),
     metavar="N",
-    help="Keep the newest N backups of this cluster, and delete older ones. [default: all]",
+    help="Keep the newest N backups of this cluster and schedule, and delete the older ones that "
+    "they replace. [default: all]",
+)
+@click.option(
+    "--forget_dropped",
+    "--forget-dropped",
+    is_flag=True,
+    help="With --keep: do not keep the last backup of a database that this cluster has dropped.",
 )
 @click.option(
     "--no_log",
@@ -136,19 +158,22 @@ def _backup(
     target: str,
     address: str,
     database: str | None,
+    users: bool,
+    branches: bool,
     force: bool,
     verify: bool,
     source: str | None,
     self_contained: bool,
     every: timedelta | None,
     keep: int | None,
+    forget_dropped: bool,
     no_log: bool,
     metrics_address: str | None,
 ) -> None:
     """Write the databases of a running cluster to TARGET, while clients go on working.
 
-    The backup contains all databases at one moment, with their settings and aliases. Any server can
-    make it, not only the leader.
+    The backup contains all databases at one moment, with their settings, aliases and denials. Any
+    server can make it, not only the leader.
 
     TARGET is a file, or a URL that ends with .backup. Or it is a folder for several backups, each
     named after its time: a directory, or a URL such as s3://bucket/folder. The backups in a folder
@@ -162,6 +187,8 @@ def _backup(
         return
     if (metrics_address or no_log) and not every:
         raise click.UsageError(f"{'--no_log' if no_log else '--metrics_address'} needs --every")
+    if forget_dropped and not keep:
+        raise click.UsageError("--forget_dropped needs --keep")
     if database == "":
         raise click.UsageError("--database needs a name; leave it out to save all databases")
     if database and every and not no_log:
@@ -169,106 +196,82 @@ def _backup(
             "the archived log holds all databases. Leave --database out, or add --no_log"
         )
     location, name = (location_of(target), "") if every or keep else resolve(target)
-    if source is not None and (database or not name):
+    if source is not None and (database or users or branches or not name):
         raise click.UsageError("--from copies a whole backup to a single file")
-    database = database or SYSTEM_DATABASE
+    database, wanted = database or SYSTEM_DATABASE, Wanted(users, branches)
     if not name:
         if force:
             raise click.UsageError("--force is for a single file")
-        maker = _FolderBackups([address], database, self_contained, repeats=bool(every))
-        _into_folder(location, maker, every, keep or 0, metrics_address, log=not no_log)
+        maker = _FolderBackups([address], database, wanted, self_contained, repeats=bool(every))
+        _into_folder(
+            location,
+            maker,
+            every,
+            keep or 0,
+            metrics_address,
+            log=not no_log,
+            forget=forget_dropped,
+        )
         return
     if not force and location.exists(name):
         raise Failed(
             f"{location.describe(name)} exists already; choose another name, or add --force"
         )
-    with (
-        _rows([address], database, Wanted()) if source is None else _copied(source) as (rows, show)
-    ):
+    with _rows([address], database, wanted) if source is None else _copied(source) as (rows, show):
         head = location.receive(name, rows, show)
     click.echo(f"{location.describe(name)}: {_described(head)}")
+    _note_omissions(location, name)
+
+
+def _note_omissions(location: Location, name: str) -> None:
+    """Say what a backup leaves out."""
+    with suppress(BackupRefused), damage_refused(name):  # the backup itself was checked
+        manifest = outline_of(location, name).manifest
+        if manifest is None:
+            omitted = ["users, roles, grants, denials and branches (it has an earlier format)"]
+        else:
+            omitted = [] if manifest.holds.users else ["users, roles, grants (--users saves them)"]
+            if names := listed(manifest.omitted_branches):
+                omitted.append(f"the branches {names} (--branches saves them)")
+        _warn(f"not in the backup: {'; '.join([*omitted, NEVER_SAVED])}")
 
 
 @contextmanager
 def _copied(source: str) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
     """The parts of a file that stands alone, with the graphs of a backup; and a progress bar."""
     location, name = resolve(source)
-    newest = [name] if name else [names[-1] for names in _candidates(location, None).values()]
-    if len(newest) > 1:
-        raise Failed(
-            f"{location.describe()} holds backups of several clusters:\n"
-            f"{_overview(backup_heads(location))}\nName one of the files. Nothing was done."
-        )
-    with _saved(location, newest[0]) as saved, Scratch() as scratch, _bar() as show:
+    name = name or choosing.backups_of_one_cluster(location, None, "Name one of the files")[-1]
+    with opened_saved(location, name) as saved, Scratch() as scratch, _bar() as show:
         yield saved.self_contained(scratch), show
 
 
-@contextmanager
-def _saved(location: Location, name: str) -> Iterator[SavedBackup]:
-    with location.local_copy(name) as file:
-        yield SavedBackup(file, location.describe(name), location)
-
-
 def _verify(target: str) -> None:
-    """Check one file, or the newest backup of each cluster in a folder."""
+    """Check one file; or in a folder the newest backup of each cluster, and the archived log."""
     location, name = resolve(target)
     if name:
         _verify_file(location, name)
         return
-    chains = read_chains(location)
-    for names in _candidates(location, None).values():
-        _verify_file(location, names[-1])
+    logs = log_heads(location)
+    chains, damage = chains_of(logs.readable.items()), list(logs.unreadable.values())
+    for names in choosing.backups_by_cluster(location, None).values():
+        try:
+            _verify_file(location, names[-1])
+            choosing.latest_moment(location, names, Choice())
+        except BackupRefused as error:
+            damage.append(str(error))
         if chains:
-            click.echo(spans_text(chains, names))
+            moments = restorable_moments(location, chains, names)
+            click.echo("\n".join([str(moments), *moments.gaps]))
+            damage += moments.damage
+    if damage:
+        raise Failed("\n".join(dict.fromkeys(damage)))
 
 
 def _verify_file(location: Location, name: str) -> None:
-    with _saved(location, name) as saved:
+    with opened_saved(location, name) as saved:
         saved.verify()
     click.echo(f"{saved.name} is valid: {_described(saved.contents.head)}")
-
-
-def _candidates(location: Location, cluster: str | None) -> dict[str, list[str]]:
-    """The backups of each cluster whose id begins with ``cluster``, the oldest first.
-
-    An unreadable backup may be any cluster's. It is listed for all of them, so that an older one
-    never takes its place unnoticed.
-    """
-    heads = backup_heads(location)
-    if not heads.readable and not heads.unreadable:
-        raise BackupRefused(
-            f"{location.describe()} contains no backup named like rayft-20261224T060000Z.backup"
-        )
-    clusters = clusters_of(heads.readable) or {cluster or "": []}
-    chosen = {key: names for key, names in clusters.items() if key.startswith(cluster or "")}
-    if not chosen:
-        raise Failed(
-            f"{location.describe()} has no backup of cluster {cluster}. It has:\n"
-            f"{_overview(heads)}\nNothing was done."
-        )
-    return {key: sorted([*names, *heads.unreadable]) for key, names in chosen.items()}
-
-
-def _backups_of_one_cluster(location: Location, cluster: str | None) -> list[str]:
-    """The backups of the chosen cluster. Raises ``Failed`` if several clusters match."""
-    first, *others = _candidates(location, cluster).values()
-    if others:
-        raise Failed(
-            f"{location.describe()} holds backups of several clusters:\n"
-            f"{_overview(backup_heads(location))}\n"
-            "Say which one to restore with --cluster ID, or name a file. Nothing was done."
-        )
-    return first
-
-
-def _overview(heads: Heads[BackupHead]) -> str:
-    """Describe the backups in a location, with one line for each cluster."""
-    lines = []
-    for cluster_id, names in clusters_of(heads.readable).items():
-        newest = heads.readable[names[-1]]
-        size = f"{newest.nodes} nodes and {newest.relationships} relationships"
-        lines.append(f"  {cluster_id}: the newest of {len(names)} is {names[-1]}, with {size}")
-    return "\n".join(lines)
+    _note_omissions(location, name)
 
 
 @dataclass(slots=True)
@@ -277,6 +280,7 @@ class _FolderBackups:
 
     addresses: list[str]
     database: str
+    wanted: Wanted
     self_contained: bool
     repeats: bool
     archiver: LogArchiver | None = None
@@ -284,9 +288,10 @@ class _FolderBackups:
     def make(self, name: str, lease: Lease, job: Job) -> BackupHead:
         location, archived = lease.location, self.archiver.archived if self.archiver else 0
         shared = None if self.self_contained else IncrementalBackup(lease, _warn)
+        wanted = structs.replace(self.wanted, job=job)
         known = None if shared is None else shared.known
         try:
-            with _rows(self.addresses, self.database, Wanted(job=job), archived, known) as (
+            with _rows(self.addresses, self.database, wanted, archived, known) as (
                 rows,
                 show,
             ):
@@ -299,6 +304,7 @@ class _FolderBackups:
         if shared is not None and isinstance(head, BlocksHead):
             text += f", {shared.new_bytes / 2**20:,.1f} MiB of new blocks"
         _say(text)
+        _note_omissions(location, name)
         if self.repeats:
             self.addresses[1:] = _other_addresses(self.addresses[0])
         return head
@@ -320,14 +326,26 @@ def _into_folder(
     metrics_address: str | None,
     *,
     log: bool,
+    forget: bool,
 ) -> None:
     """Make one backup in a folder, or with ``every`` go on making them until stopped."""
     metrics = BackupMetrics(metrics_address)
     if log and every:
-        maker.archiver = LogArchiver(location, _LogSource(maker.addresses).ask, report=_warn)
+        maker.archiver = LogArchiver(
+            location,
+            _LogSource(maker.addresses).ask,
+            report=_warn,
+            with_passwords=maker.wanted.users,
+        )
     archiver = maker.archiver
     schedule = Schedule(
-        location, maker.make, keep, report=_warn, metrics=metrics, archiver=archiver
+        location,
+        maker.make,
+        keep,
+        report=_warn,
+        forget_dropped=forget,
+        metrics=metrics,
+        archiver=archiver,
     )
     if every is None:
         schedule.once()
@@ -388,7 +406,7 @@ class _LogSource:
                 address = _first_that_answers(self._addresses)
                 self._session = self._open.enter_context(_session(address, SYSTEM_DATABASE))
             values = {"after": after, "archived": archived, "archived_ms": archived_ms}
-            (row,) = self._session.run("BACKUP LOG", values)
+            (row,) = self._session.run("BACKUP LOG", values, users=True)
             return AnswerOfLog(*row.values())
         except (click.ClickException, DriverError, Neo4jError) as error:
             self._session = None
@@ -418,30 +436,19 @@ def _rows(
     access: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
     with connected(address) as driver, _refusals(address), ExitStack() as sessions:
 
-        def begin(name: str | None) -> tuple[neo4j.Session, neo4j.Result]:
+        def begin(name: str | None) -> neo4j.Result:
             session = driver.session(database=name, fetch_size=FETCH_ROWS, **access)
-            return sessions.enter_context(session), session.run(
-                "BACKUP DATABASE", wanted.parameters(), known=known
-            )
+            sessions.enter_context(session)
+            return session.run("BACKUP DATABASE", wanted.parameters(), known=known)
 
         try:
-            session, records = begin(database)
+            records = begin(database)
         except Neo4jError as error:
             if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
                 raise
-            session, records = begin(None)  # a release with one database refuses it on ``system``
+            records = begin(None)  # a release with one database refuses it on ``system``
         with _bar() as show:
-            yield (record["part"] for record in records), show
-        if database == SYSTEM_DATABASE:
-            _note_branches(session)
-
-
-def _note_branches(session: neo4j.Session) -> None:
-    """Name the branches, which a backup of all databases leaves out."""
-    with suppress(DriverError, Neo4jError, OSError):  # an older version has none
-        if names := session.run("SHOW BRANCHES YIELD name").value():
-            text = f"note: the backup has no branches. Save one with --database: {listed(names)}"
-            click.echo(text, err=True)
+            yield checked_rows((record["part"] for record in records), wanted), show
 
 
 def _answers(address: str) -> bool:
@@ -468,11 +475,18 @@ def _answers(address: str) -> bool:
     "--replace", is_flag=True, help="Replace graphs that are not empty. The old ones are lost."
 )
 @click.option(
+    "--users",
+    is_flag=True,
+    help="Also restore users, roles and privileges. Users who exist keep their passwords. With "
+    "--database system: restore nothing else.",
+)
+@click.option("--branches", is_flag=True, help="Also restore the branches of the databases.")
+@click.option(
     "--until",
     metavar="MOMENT",
     help="Restore what was there at that moment: '2026-12-23 14:05', with seconds and a time "
-    "zone if you like ('2026-12-23 14:05:30 UTC'). SOURCE is where `backup --every` keeps its "
-    "backups.  [default time zone: this machine's]",
+    "zone if you like ('2026-12-23 14:05:30 UTC'); or 'latest', for all that is archived. SOURCE "
+    "is where `backup --every` keeps its backups.  [default time zone: this machine's]",
 )
 @click.option(
     "--cluster",
@@ -486,6 +500,8 @@ def _restore(
     database: str | None,
     target: str | None,
     replace: bool,
+    users: bool,
+    branches: bool,
     until: str | None,
     cluster: str | None,
 ) -> None:
@@ -493,52 +509,34 @@ def _restore(
 
     SOURCE is a file, a URL such as s3://bucket/folder/name.backup, or a directory, whose newest
     backup is used. Each database changes on all servers at once; clients see its old graph until
-    then. Databases that SOURCE lacks are left as they are.
+    then. Databases that SOURCE lacks are left as they are. Denials come back with the data.
     """
     if "" in (database, target):
         raise click.UsageError("--database and --as need a name")
-    choice = Choice(database or "", target or "", replace)
+    choice = Choice(database or "", target or "", replace, users, branches)
     try:
-        moment = None if until is None else moment_of(until)
+        moment = None if until is None or until.lower() == "latest" else moment_of(until)
     except ValueError as error:
         raise click.BadParameter(str(error), param_hint="--until") from None
     location, name = resolve(source)
-    if name and (moment or cluster):
-        flag = "--until" if moment else "--cluster"
+    if name and (until or cluster):
+        flag = "--until" if until else "--cluster"
         raise Failed(f"{flag} needs the directory or URL where `backup --every` keeps its backups")
-    names = [name] if name else _backups_of_one_cluster(location, cluster)
+    remedy = "Say which one to restore with --cluster ID, or name a file"
+    names = [name] if name else choosing.backups_of_one_cluster(location, cluster, remedy)
+    if not name and moment is None:
+        for note in choosing.only_in_older_backups(location, names):
+            _warn(f"note: {note}")
+        moment = choosing.latest_moment(location, names, choice) if until else None
     if moment is not None:
-        _restore_moment(location, names, address, choice, moment)
+        with choosing.state_at(location, names, moment, choice, click.echo) as saved:
+            _send(saved, address, choice)
         return
-    with _saved(location, names[-1]) as saved:
+    with opened_saved(location, names[-1]) as saved:
+        notes = [] if name else list(choosing.later_transactions(location, saved, names[-1]))
         _send(saved, address, choice)
-
-
-def _restore_moment(
-    location: Location, names: list[str], address: str, choice: Choice, moment: datetime
-) -> None:
-    """Restore ``moment`` from the newest usable backup before it, and the archived log."""
-    plans = plan_restore(read_chains(location), names, moment)
-    with temporary_file() as file:
-        for number, plan in enumerate(plans, 1):
-            try:
-                index = _write_moment(location, plan, moment, file)
-                break
-            except BackupRefused as error:
-                if number == len(plans):
-                    raise
-                click.echo(f"{error}. An older backup is used", err=True)
-        click.echo(f"used {plan.backup} and the log from there to index {index}")
-        _send(SavedBackup(file, f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}"), address, choice)
-
-
-def _write_moment(location: Location, plan: Plan, moment: datetime, file: Path) -> int:
-    """Write the databases of a moment as a backup file, and return their log index."""
-    with _saved(location, plan.backup) as saved, Scratch(for_writes=True) as scratch:
-        replica = replay(location, plan, saved, moment, scratch)
-        with file.open("wb") as opened:
-            write_replayed(opened, replica, saved.contents.head, moment)
-    return replica.applied_index
+    for note in notes:
+        _say(note)
 
 
 def _send(saved: SavedBackup, address: str, choice: Choice) -> None:
@@ -562,9 +560,12 @@ def _report(restored: Restored) -> None:
     head, names = restored.head, restored.names
     has_all = len(names) == (head.databases if isinstance(head, DatabasesHead) else 1)
     size = f"{head.nodes} nodes and {head.relationships} relationships" if has_all else "a graph"
-    click.echo(f"restored {size} into {listed(names)}")
+    if names:
+        click.echo(f"restored {size} into {listed(names)}")
     for remark in restored.remarks:
         click.echo(remark)
+    for warning in restored.warnings:
+        click.echo(f"warning: {warning}", err=True)
 
 
 def _run(name: str, arguments: Sequence[str]) -> int:

@@ -6,8 +6,10 @@ Exit status: 0 stopped, or taken over; 1 not done; 2 called wrongly.
 from __future__ import annotations
 
 import signal
+import threading
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Final
 
 import click
@@ -16,14 +18,17 @@ from neo4j.exceptions import DriverError, Neo4jError
 from rayft.actors.backup import standby_cluster
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.remote_directory import listed
-from rayft.actors.backup.standby import NotFollowing, Progress
+from rayft.actors.backup.standby import NotFollowing, Progress, cluster_id
+from rayft.actors.backup.take_over import TakenOver, compare_with_source, take_over
 from rayft.actors.cli.command_client import Address, Failed, cluster_option, connected, new_driver
 from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.databases.standby_reports import Lag
 
 __all__ = ["follow"]
 
 # How often the lag is printed.
 REPORT_SECONDS: Final = 10.0
+ANSWER_SECONDS_MAX: Final = 5.0
 
 
 def follow(arguments: Sequence[str]) -> int:
@@ -40,13 +45,26 @@ def follow(arguments: Sequence[str]) -> int:
     help="Replace the graphs that the following cluster has, and begin with new copies.",
 )
 @click.option(
+    "--confirm",
+    metavar="CODE",
+    help="With --replace: give up data that SOURCE may lack. The command names the code when it "
+    "needs one, and that code holds only for this case.",
+)
+@click.option(
     "--take_over",
     "--take-over",
+    "takes_over",
     is_flag=True,
-    help="End the following: clients can write to the cluster at --address from now on.",
+    help="End the following: clients can write to the cluster at --address from now on. "
+    "The command says what is behind.",
 )
 def _follow(
-    source: str | None, address: str, database: str | None, replace: bool, take_over: bool
+    source: str | None,
+    address: str,
+    database: str | None,
+    replace: bool,
+    confirm: str | None,
+    takes_over: bool,
 ) -> None:
     """Let the cluster at --address follow the one at SOURCE, until this command is stopped.
 
@@ -60,36 +78,69 @@ def _follow(
     memgraph_ha follow neo4j://10.0.0.1:7687 --address neo4j://10.9.0.1:7687
     memgraph_ha follow --take-over --address neo4j://10.9.0.1:7687
     """
-    if take_over is (source is not None):
+    if confirm and not replace:
+        raise click.UsageError("--confirm needs --replace")
+    if takes_over is (source is not None):
         raise click.UsageError("give either SOURCE or --take-over")
     named_by = click.get_current_context().get_parameter_source("database")
     only = database or "" if named_by is click.core.ParameterSource.COMMANDLINE else ""
     try:
         if source is None:
-            with connected(address) as target:
-                ended = standby_cluster.take_over(target, only)
-            followed = listed(sorted(set(ended.values())))
-            names = listed(list(ended))
-            click.echo(
-                f"{address} does not follow {followed} any more, and takes writes to {names}"
-            )
+            _take_over(address, only)
         else:
-            _keep_following(source, address, only, replace)
+            _keep_following(source, address, only, replace, confirm or "")
     except (NotFollowing, BackupRefused) as error:
         raise Failed(f"{address} cannot follow: {error}.") from None
     except (DriverError, Neo4jError) as error:
         raise Failed(str(getattr(error, "message", None) or error)) from None
 
 
-def _keep_following(source: str, address: str, only: str, replace: bool) -> None:
+def _take_over(address: str, only: str) -> None:
+    with connected(address) as target:
+        taken = take_over(target, only)
+    followed, names = listed(sorted(set(taken.sources.values()))), listed(list(taken.sources))
+    click.echo(f"{address} does not follow {followed} any more, and takes writes to {names}")
+    lags = _lags_at_source(taken, only)
+    if lags == []:
+        click.echo(f"it has all transactions that {followed} has")
+    for text in taken.last_known() if lags is None else lags:
+        click.echo(f"warning: {text}", err=True)
+
+
+def _lags_at_source(taken: TakenOver, only: str) -> list[Lag] | None:
+    """What the source has beyond the standby; None unless that same cluster answers in time."""
+    found: list[list[Lag]] = []
+    if len({(report.source, report.source_cluster_id) for report in taken.reports}) != 1:
+        return None
+    report = taken.reports[0]
+    driver = new_driver(report.source)
+
+    def ask() -> None:
+        with suppress(DriverError, Neo4jError, OSError, ValueError), driver:
+            if cluster_id(driver) == report.source_cluster_id:
+                found.append(compare_with_source(driver, taken, has_all=not (only or report.only)))
+
+    _briefly(ask)
+    return found[0] if found else None
+
+
+def _briefly(work: Callable[[], None]) -> None:
+    """Do something for which a cluster that does not answer must not hold up the command."""
+    thread = threading.Thread(target=work, daemon=True)
+    thread.start()
+    thread.join(ANSWER_SECONDS_MAX)
+
+
+def _keep_following(source: str, address: str, only: str, replace: bool, confirmed: str) -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     lag = _Lag()
     with new_driver(source) as followed, new_driver(address) as target:
+        standby = standby_cluster.StandbyCluster(followed, source, target, only)
         try:
-            standby = standby_cluster.StandbyCluster(followed, source, target, only)
-            for progress in standby.run(replace=replace, report=lag.say):
+            for progress in standby.run(replace=replace, report=lag.say, confirmed=confirmed):
                 lag.show(progress)
         except KeyboardInterrupt:
+            _briefly(lambda: standby.note_trouble("the command was stopped"))
             lag.say("stopped")
 
 
@@ -104,6 +155,8 @@ class _Lag:
         """Print the lag if it has changed, after ``REPORT_SECONDS`` at the latest."""
         if progress.transactions:
             behind = f"{progress.transactions:,} transactions, {progress.seconds:.0f} s behind"
+        elif progress.lags:
+            behind = f"behind in {listed([lag.name for lag in progress.lags])}"
         else:
             behind = "up to date"
         text = f"{behind}, {progress.applied:,} transactions applied"
@@ -112,7 +165,7 @@ class _Lag:
         if progress.skipped:
             text += f"; not followed: {listed(progress.skipped)}"
         now = time.monotonic()
-        caught_up = not progress.transactions and not self._said.startswith("up to date")
+        caught_up = not progress.transactions and not self._said.startswith(behind)
         if text != self._said and (caught_up or now - self._at >= REPORT_SECONDS):
             self._at = now
             self.say(text)

@@ -23,13 +23,14 @@ import asyncio
 import inspect
 import operator
 import time
+import warnings
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar, overload
 
-from rayft.actors.backup.files import receive_backup
+from rayft.actors.backup.files import checked_rows, receive_backup
 from rayft.actors.backup.restoring import Choice, restore_backup
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.client.asynchronous import Aside
@@ -47,6 +48,7 @@ from rayft.actors.data_frames.frame import Frame
 from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.databases.positions import past_name
 from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_manifest import Wanted
 from rayft.graph.cypher.syntax.commands import (
     AddServer,
     DemoteServer,
@@ -471,29 +473,45 @@ class Database:
         query = partial(self.query, read=True)
         return Changes._made(query, self._aside, since, selectors, wait)
 
-    def backup(self, path: str | Path) -> BackupHead:
+    def backup(
+        self, path: str | Path, *, users: bool = False, branches: bool = False
+    ) -> BackupHead:
         """Write a backup to a file, and return a description of its contents.
 
         The backup holds the database that this handle names, or all databases if it names none.
         They stay in service. The backup shows one moment, and includes all that this handle has
         seen or written. An existing file is replaced only when the new one is complete. Raises
         ``QueryError`` or ``BackupRefused``.
+
+        Args:
+            users: also save users, the hashes of their passwords, roles and privileges.
+            branches: also save the branches of the databases.
         """
-        rows = self.use(self.name or SYSTEM_DATABASE).query("BACKUP DATABASE")
-        return receive_backup(Path(path), (row["part"] for row in rows))
+        wanted = Wanted(users, branches)
+        rows = self.use(self.name or SYSTEM_DATABASE).query("BACKUP DATABASE", wanted.parameters())
+        return receive_backup(Path(path), checked_rows((row["part"] for row in rows), wanted))
 
     def restore(
-        self, path: str | Path, *, replace: bool = False, source: str | None = None
+        self,
+        path: str | Path,
+        *,
+        replace: bool = False,
+        source: str | None = None,
+        users: bool = False,
+        branches: bool = False,
     ) -> BackupHead:
         """Restore a backup file, and return a description of it.
 
         If this handle names a database, the backup's graph becomes that of this database. Otherwise
         all databases of the backup are restored under their own names. A missing database is
-        created, and each one changes atomically on all servers.
+        created, and each one changes atomically on all servers. Denials come back with the data; if
+        some cannot, a ``UserWarning`` says who can read it now.
 
         Args:
             replace: whether a database that is not empty may be overwritten.
             source: restore only this database of a backup that has several.
+            users: also restore users, roles and privileges. Existing users keep their passwords.
+            branches: also restore the branches of the databases.
 
         Raises:
             BackupRefused: the file is damaged, or lacks the database. Nothing was changed.
@@ -506,7 +524,12 @@ class Database:
 
         saved = SavedBackup(Path(path))
         target = "" if self.name in (None, SYSTEM_DATABASE) else str(self.name)
-        return restore_backup(saved, run, Choice(source or "", target, replace)).head
+        restored = restore_backup(
+            saved, run, Choice(source or "", target, replace, users, branches)
+        )
+        for text in restored.warnings:
+            warnings.warn(text, stacklevel=2)
+        return restored.head
 
     def register(
         self,
@@ -806,15 +829,27 @@ class Database:
         """Return the changes as ``changes`` does, for use with ``async for``."""
         return await self._aside.aside(lambda: self.changes(since, selectors, wait=wait))
 
-    async def abackup(self, path: str | Path) -> BackupHead:
+    async def abackup(
+        self, path: str | Path, *, users: bool = False, branches: bool = False
+    ) -> BackupHead:
         """Write a backup as ``backup`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.backup(path))
+        return await self._aside.aside(lambda: self.backup(path, users=users, branches=branches))
 
     async def arestore(
-        self, path: str | Path, *, replace: bool = False, source: str | None = None
+        self,
+        path: str | Path,
+        *,
+        replace: bool = False,
+        source: str | None = None,
+        users: bool = False,
+        branches: bool = False,
     ) -> BackupHead:
         """Restore a backup as ``restore`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.restore(path, replace=replace, source=source))
+        return await self._aside.aside(
+            lambda: self.restore(
+                path, replace=replace, source=source, users=users, branches=branches
+            )
+        )
 
     async def aregister(
         self,

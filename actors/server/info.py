@@ -9,6 +9,7 @@ from typing import Any
 
 from rayft.actors.addresses import Place
 from rayft.actors.databases.directory import SYSTEM_DATABASE
+from rayft.actors.databases.standby_reports import active_reports, storage_items
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.ready import Role
 from rayft.actors.readers.fleet import Fleet
@@ -123,6 +124,8 @@ def storage_info(
             ("average_degree", 2 * relationships / nodes if nodes else 0.0),
             ("database_memory", graph_bytes(root)),
         ]
+        reports = active_reports(replica.standby, replica.databases.directory)
+        items += storage_items(reports, machine.executor.runtime.time_of_day())
         if request.database == SYSTEM_DATABASE:
             items += _about_all_databases(request, machine)
     items += [

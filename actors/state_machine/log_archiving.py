@@ -27,6 +27,7 @@ from rayft.actors.storage.log_file import encode_entries
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 
 __all__ = ["LogArchiving"]
@@ -37,6 +38,7 @@ PIECE_BYTES = 2 * 2**20
 NOTE_SECONDS = 20.0
 # An archive that is behind by more is reported, but not for ever: it may have been given up.
 LATE_SECONDS, GIVEN_UP_SECONDS = 300.0, 24 * 3600.0
+_P = PrivilegeAction
 _NOWHERE = 1 << 62
 _PACKER = Packer()
 
@@ -65,6 +67,9 @@ class LogArchiving:
         try:
             require(TIMED_ENTRIES, replica.format, "An archive of the log")
             context.parameters = executor.parameters(context)
+            with_users = context.parameters.get("users") is True
+            for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE) if with_users else ():
+                executor.guard.require(context.request, action)
             after = _number(context, "after", -1)
             index, time_ms = (_number(context, name) for name in ("archived", "archived_ms"))
         except (GraphError, BoltError) as error:
@@ -76,7 +81,8 @@ class LogArchiving:
         cluster_id, whole_index = replica.cluster_id, replica.whole_index
 
         def answer(found: EntriesFound) -> None:
-            packed = None if found.entries is None else encode_entries(_without_users(found))
+            entries = found.entries or () if with_users else _without_users(found)
+            packed = None if found.entries is None else encode_entries(entries)
             row = [cluster_id, min(found.begin, whole_index), packed]
             body = _PACKER.pack([["cluster", "begin", "entries"], [row]])
             executor.reply(context, context.reply(body=body))

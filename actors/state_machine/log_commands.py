@@ -35,6 +35,9 @@ A COMMAND entry's payload is, in a versioned binary form of our own::
                               only discards the parts before it
     kind 22, staged transactions: size u64; then the payload of kind 1, 5 or 15, whose first write
                               set is empty and stands for the staged bytes, which have that size
+    kind 23, backup ended with branches: length u32 | the payload of kind 7 or 18; then JSON
+                              (``RestoredBranches``)
+    kind 24, standby reported: one transaction's id as in kind 1, JSON (``standby_reports.py``)
 
 The other kinds that concern a graph are about the database with the number 0.
 
@@ -60,6 +63,7 @@ from msgspec import MsgspecError, Struct, json
 from rayft.actors import formats
 from rayft.actors.auth.users import UserChange
 from rayft.actors.databases.directory import DirectoryChange
+from rayft.actors.databases.standby_reports import StandbyReport
 from rayft.actors.past.journal import Mark
 from rayft.actors.raft.messages import EntryKind
 from rayft.graph.errors import CorruptionError
@@ -86,7 +90,9 @@ __all__ = [
     "RestoreDropped",
     "RestoreEnded",
     "RestorePart",
+    "RestoredBranches",
     "StagedPart",
+    "StandbyReported",
     "TransactionId",
     "Transactions",
     "UsersChanged",
@@ -104,6 +110,7 @@ __all__ = [
     "encode_part",
     "encode_past",
     "encode_restore",
+    "encode_standby",
     "encode_transactions",
     "encode_users",
     "is_about_users",
@@ -147,6 +154,8 @@ _KIND_MERGED = 19
 _KIND_PAST = 20
 _KIND_STAGED_PART = 21
 _KIND_STAGED = 22
+_KIND_RESTORED_BRANCHES = 23
+_KIND_STANDBY = 24
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _ABOUT_USERS = bytes((VERSION, _KIND_USERS))
 _STAGED_PART = bytes((VERSION, _KIND_STAGED_PART))
@@ -171,6 +180,8 @@ FIRST_FORMATS = {
     _KIND_PAST: formats.DATABASES,
     _KIND_STAGED_PART: formats.STAGED_WRITES,
     _KIND_STAGED: formats.STAGED_WRITES,
+    _KIND_RESTORED_BRANCHES: formats.BACKUP_MANIFESTS,
+    _KIND_STANDBY: formats.STANDBY_REPORTS,
 }
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
@@ -255,6 +266,21 @@ class RestorePart:
     data: memoryview
 
 
+class RestoredBranches(Struct, frozen=True):
+    """The branches that come with a restored graph."""
+
+    change: DirectoryChange
+    tops: tuple[bytes, ...]  # for each new one, the top blocks of its base and of itself
+
+
+@dataclass(frozen=True, slots=True)
+class StandbyReported:
+    """The log command that records how far this cluster is behind the one that it follows."""
+
+    report: StandbyReport
+    transaction: TransactionId
+
+
 @dataclass(frozen=True, slots=True)
 class RestoreEnded:
     """The log command that replaces the graph by the uploaded backup of ``size`` bytes."""
@@ -265,6 +291,7 @@ class RestoreEnded:
     database: int = 0
     # If the leader cannot open the old graph: the mode of a change log that begins anew.
     capture: str = ""
+    branches: RestoredBranches | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -376,6 +403,7 @@ Command = (
     | PastChanged
     | FormatRaised
     | LogArchived
+    | StandbyReported
     | RestoreCommand
 )
 
@@ -473,6 +501,10 @@ def encode_restore(command: RestoreCommand) -> bytes:
         case RestorePart():
             head = _HEAD.pack(VERSION, _KIND_RESTORE_PART)
             return b"".join((head, _RESTORE.pack(name, command.offset), command.data))
+        case RestoreEnded(branches=RestoredBranches()):
+            ended = encode_restore(replace(command, branches=None))
+            head = _HEAD.pack(VERSION, _KIND_RESTORED_BRANCHES) + _COUNT.pack(len(ended))
+            return head + ended + json.encode(command.branches)
         case RestoreEnded():
             number = _COUNT.pack(command.database) if command.database else b""
             head = _HEAD.pack(VERSION, _KIND_RESTORED_IN if number else _KIND_RESTORE_ENDED)
@@ -483,6 +515,12 @@ def encode_restore(command: RestoreCommand) -> bytes:
             return head + _RESTORE.pack(name, command.size) + identity + number
         case RestoreDropped():
             return _HEAD.pack(VERSION, _KIND_RESTORE_DROPPED) + name
+
+
+def encode_standby(reported: StandbyReported) -> bytes:
+    """Encode the command that records a standby's report."""
+    identity = _ID.pack(*reported.transaction)
+    return _HEAD.pack(VERSION, _KIND_STANDBY) + identity + json.encode(reported.report)
 
 
 def encode_function(changed: FunctionChanged) -> bytes:
@@ -521,7 +559,7 @@ def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
         decoder = _DECODERS.get(kind)
         if decoder is not None and FIRST_FORMATS.get(kind, 1) <= newest:
             return decoder(payload)
-    except (struct.error, UnicodeDecodeError) as error:
+    except (struct.error, UnicodeDecodeError, MsgspecError) as error:
         raise CorruptionError(f"a log entry is damaged: {error}") from error
     raise CorruptionError(f"a log entry has unknown kind {kind}: upgrade this server")
 
@@ -601,7 +639,12 @@ def is_reset(payload: bytes) -> bool:
 
 def is_restore_end(payload: bytes) -> bool:
     """Whether a payload replaces a graph by a backup."""
-    return payload[1] in (_KIND_RESTORE_ENDED, _KIND_RESTORED_IN, _KIND_RESTORED_ANEW)
+    return payload[1] in (
+        _KIND_RESTORE_ENDED,
+        _KIND_RESTORED_IN,
+        _KIND_RESTORED_ANEW,
+        _KIND_RESTORED_BRANCHES,
+    )
 
 
 def is_transactions(data: bytes) -> bool:
@@ -708,6 +751,20 @@ def _decode_restored_anew(payload: bytes) -> RestoreEnded:
     if payload[-1] >= len(MODES):
         raise CorruptionError("a log entry is damaged: it names no mode of a change log")
     return replace(_decode_restored_in(payload[:-1]), capture=MODES[payload[-1]])
+
+
+def _decode_restored_branches(payload: bytes) -> RestoreEnded:
+    start = _HEAD.size + _COUNT.size
+    end = start + _COUNT.unpack_from(payload, _HEAD.size)[0]
+    ended = decode(payload[start:end])
+    branches = json.decode(payload[end:], type=RestoredBranches)
+    if not isinstance(ended, RestoreEnded) or len(branches.tops) != 2 * len(branches.change.stored):
+        raise CorruptionError("a log entry is damaged: it does not end a backup with branches")
+    return replace(ended, branches=branches)
+
+
+def _decode_standby(payload: bytes) -> StandbyReported:
+    return StandbyReported(*_decode_change(payload, json.Decoder(StandbyReport).decode))
 
 
 def _decode_named(payload: bytes, offset: int = _HEAD.size) -> Transactions:
@@ -817,4 +874,6 @@ _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_PAST: lambda payload: PastChanged(*_decode_change(payload, PastChange.decode)),
     _KIND_STAGED_PART: _decode_staged_part,
     _KIND_STAGED: _decode_staged,
+    _KIND_RESTORED_BRANCHES: _decode_restored_branches,
+    _KIND_STANDBY: _decode_standby,
 }

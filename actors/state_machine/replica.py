@@ -20,16 +20,18 @@ from collections import deque
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import repeat
 from typing import Any
 from uuid import UUID
 
-from msgspec import structs
+from msgspec import convert, structs, to_builtins
 
 from rayft.actors import formats
 from rayft.actors.auth.identities import moved_homes
 from rayft.actors.auth.users import Users
 from rayft.actors.databases.directory import FIRST, Directory, DirectoryChange
+from rayft.actors.databases.standby_reports import Reports, StandbyReport, with_report
 from rayft.actors.errors import Outdated
 from rayft.actors.execution.database import Database, Databases, View
 from rayft.actors.past.past import reset_root
@@ -50,10 +52,12 @@ from rayft.actors.state_machine.log_commands import (
     LogArchived,
     Named,
     PastChanged,
+    RestoredBranches,
     RestoreDropped,
     RestoreEnded,
     RestorePart,
     StagedPart,
+    StandbyReported,
     TransactionId,
     Transactions,
     UsersChanged,
@@ -63,6 +67,7 @@ from rayft.actors.state_machine.restore_parts import RestoreParts
 from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
+from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
 from rayft.graph.storage.store import Root
@@ -91,7 +96,7 @@ class Replica:
     """
 
     loads_graphs = True  # whether ``restore`` uses a snapshot's roots
-    has_branches = True  # false where a log is replayed on a backup, which has none
+    has_branches = True  # false where a log is replayed on a backup, which may lack them
 
     def __init__(self, newest_format: int = formats.NEWEST) -> None:
         self.newest_format = newest_format
@@ -116,6 +121,7 @@ class Replica:
         self.functions: Mapping[str, bytes] = {}
         self.users = Users()
         self.archived = LogArchived(0, 0)
+        self.standby: Reports = {}  # never changed in place
         self._led: dict[Database, None] = {}  # those that this leader has used in its term
         self._fragments: list[bytes] = []
         self._time_ms = 0  # when the command that is being applied was proposed
@@ -278,7 +284,12 @@ class Replica:
                 self._end_restore(command)
             self.databases.restored_count += 1
             self._begin_past(command.database)  # the ids of the backup mean other things
+            if command.branches is not None:
+                self._restore_branches(self._numbered(command.database), command.branches, index)
             self.restore_parts.clear()
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, StandbyReported):
+            self.standby = with_report(self.standby, command.report, self.databases.directory)
             self.outcomes.record([command.transaction], index)
         elif isinstance(command, FunctionChanged):
             others = {n: r for n, r in self.functions.items() if n != command.name}
@@ -313,12 +324,30 @@ class Replica:
         elif isinstance(command, (DigestAsked, DigestAgreed)):
             self.check = command
 
+    def _restore_branches(self, parent: Database, branches: RestoredBranches, index: int) -> None:
+        self._change_databases(DatabasesChanged(branches.change, log_commands.NOBODY), index)
+        numbers = (n for one in branches.change.stored for n in (~one.number, one.number))
+        for number, top in zip(numbers, branches.tops, strict=True):
+            if (database := self.databases.get(number)) is None:
+                continue
+            with self._unless_damaged(database):
+                lend = unfilled_index if number < 0 else partial(borrowed_index, parent.head)
+                database.reset(database.record, self.restore_parts.branch(top, lend))
+                parent.note_branch_ids(database.view())
+        if parent.ids is not None:  # the leader has held all writes for this entry
+            parent.ids.skip_to(*parent.branch_ids)
+        for record in branches.change.stored:
+            self._begin_past(record.number)
+
+    def _without_missing_branches(self, change: DirectoryChange) -> DirectoryChange:
+        stored = tuple(record for record in change.stored if not record.is_branch)
+        dropped = tuple(number for number in change.dropped if self.databases.get(number))
+        return structs.replace(change, stored=stored, dropped=dropped)
+
     def _change_databases(self, command: DatabasesChanged, index: int) -> None:
         change = command.change
         if not self.has_branches:
-            stored = tuple(record for record in change.stored if not record.is_branch)
-            dropped = tuple(number for number in change.dropped if self.databases.get(number))
-            change = structs.replace(change, stored=stored, dropped=dropped)
+            change = self._without_missing_branches(change)
         for number in change.dropped:
             self._led.pop(self._numbered(number), None)
             self.pasts.end(number)
@@ -538,12 +567,14 @@ class Replica:
         return meta, self.restore_parts.added_to(self.databases.roots())
 
     def _directory_pages(self) -> Sequence[Mapping[Any, Any]]:
-        """A page with the ids of branches and the suspended databases, and then the directory."""
+        """A page with branch ids, suspended databases and standby reports; then the directory."""
         if self.format < formats.DATABASES:
             return ()
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
         if self.databases.suspended:
             first["suspended"] = sorted(self.databases.suspended)
+        if self.standby:
+            first["standby"] = to_builtins(self.standby)
         return [first, *self.databases.directory.pages()]
 
     def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
@@ -573,6 +604,8 @@ class Replica:
         self.functions = {name: bytes.fromhex(data) for name, data in meta.functions.items()}
         self.users = Users.of(meta.users, meta.roles)
         self.archived = LogArchived(*meta.archived)
+        reports = meta.databases[0].get("standby", {}) if meta.databases else {}
+        self.standby = convert(reports, dict[str, StandbyReport])
 
 
 def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int, list[bytes]]:

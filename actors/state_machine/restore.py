@@ -27,7 +27,11 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
+from msgspec import structs
+
 from rayft.actors import formats, limits
+from rayft.actors.auth.restored_access import AccessRequest
+from rayft.actors.databases.directory import DirectoryChange
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.executor import Executor
@@ -41,25 +45,31 @@ from rayft.actors.state_machine.commit.entry import done, transaction_id
 from rayft.actors.state_machine.commit.writer import Writer
 from rayft.actors.state_machine.host import Host
 from rayft.actors.state_machine.log_commands import (
+    RestoredBranches,
     RestoreDropped,
     RestoreEnded,
     RestorePart,
 )
 from rayft.actors.state_machine.replica import Replica
+from rayft.actors.state_machine.restore_branches import decide_branches
 from rayft.actors.state_machine.restore_parts import BLOCKS_MAGIC, CHECKPOINT_BYTES
+from rayft.actors.state_machine.restore_state import StateSteps
 from rayft.actors.statements.restore_statements import (
     BeginRestore,
     CancelRestore,
     EndRestore,
     PartOfRestore,
+    StandbyStatus,
     parse_restore,
 )
-from rayft.actors.storage.backup_file import MAGIC, DatabasesHead, read_backup_head
+from rayft.actors.storage.backup_file import BLOCKS, MAGIC, DatabasesHead, read_backup_head
 from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.packed_blocks import RecordSplitter
+from rayft.actors.storage.roots import root_version
 from rayft.actors.storage.snapshot_file import FileReader, read_parts
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
+from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.schema import SEARCHED
@@ -85,13 +95,14 @@ class _Upload:
     name: str
     database: Database
     size: int
-    replace: bool
+    asked: BeginRestore
     used_at: float
     blocks: str | None  # the UUID of a graph that comes as blocks
     splitter: RecordSplitter = field(default_factory=RecordSplitter)
     received: int = 0
     proposed: int = 0
     loading: bool = False
+    tops: tuple[bytes, ...] = ()  # of the branches and their bases
 
 
 class Restorer:
@@ -103,6 +114,7 @@ class Restorer:
         self._writer = writer
         self._host = host
         self._clock = executor.runtime.clock
+        self._steps = StateSteps(replica, executor, writer)
         self._upload: _Upload | None = None
         self._loaded: list[Callable[[], None]] = []  # ends of restores that wait for their turn
 
@@ -130,13 +142,22 @@ class Restorer:
 
         Raises ``GraphError``.
         """
-        if self._writer.room.disk_refusal:
-            raise no_room(self._writer.room.disk_refusal)
         query = context.request_as(Restore).statement.query
         statement = parse_restore(query, self._executor.parameters(context))
-        if isinstance(statement, BeginRestore):
+        if self._writer.room.disk_refusal and statement != StandbyStatus(None):
+            raise no_room(self._writer.room.disk_refusal)
+        if isinstance(statement, StandbyStatus):
+            self._steps.status(context, statement.report)
+        elif isinstance(statement, AccessRequest):
+            self._steps.access(context, statement)
+        elif isinstance(statement, BeginRestore):
             self._begin(context, statement)
-            return
+        else:
+            self._go_on(context, statement)
+
+    def _go_on(
+        self, context: RequestContext, statement: PartOfRestore | EndRestore | CancelRestore
+    ) -> None:
         upload = self._upload
         if upload is None or upload.name != statement.restore:
             raise GraphError(
@@ -153,6 +174,7 @@ class Restorer:
             case PartOfRestore():
                 self._blocks(context, upload, statement)
             case EndRestore():
+                upload.tops = statement.tops
                 self._end(context, upload)
             case CancelRestore():
                 self._cancel(context, upload)
@@ -160,7 +182,8 @@ class Restorer:
     def _begin(self, context: RequestContext, statement: BeginRestore) -> None:
         if self._upload is not None:
             raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
-        _check_target(context.database, statement.replace)
+        _check_target(context.database, statement)
+        self._branches(context.database, statement, "")
         blocks = statement.blocks if self._replica.format >= formats.CHECKPOINTS else None
         if blocks is None:
             self._writer.room.check_growth(_COPIES * statement.size)
@@ -168,12 +191,14 @@ class Restorer:
             name=self._host.new_id(),
             database=context.database,
             size=statement.size,
-            replace=statement.replace,
+            asked=statement,
             used_at=self._clock(),
             blocks=blocks,
         )
-        log.info("restore begun", name=upload.name, replace=upload.replace)
-        more = {} if blocks is None else {"blocks": True}
+        log.info("restore begun", name=upload.name, replace=statement.replace)
+        more: dict[str, int] = {} if blocks is None else {"blocks": True}
+        if more and "branches" in self._executor.parameters(context):
+            more["format"] = self._replica.format
         self._answer(context, restore=upload.name, **more)
 
     def _part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
@@ -222,6 +247,8 @@ class Restorer:
             )
         if upload.splitter.rest or not upload.proposed:
             raise _refused("The last block is not complete", codes.STATEMENT_ARGUMENT_ERROR)
+        if len(upload.tops) != 2 * len(upload.asked.branches):
+            raise _refused("$tops needs two names for each branch", codes.STATEMENT_ARGUMENT_ERROR)
         upload.loading = True
         gathered = self._replica.restore_parts
         parts = gathered.parts
@@ -240,6 +267,12 @@ class Restorer:
                 head = read_backup_head(FileReader(*read_parts(parts), MAGIC)) if parts else None
                 if isinstance(head, DatabasesHead):  # clients of this version send its graph alone
                     self._require(formats.DATABASES, "A backup of named databases")
+                if head is not None and head.format > BLOCKS:
+                    self._require(formats.BACKUP_MANIFESTS, "A backup with a manifest")
+                if gathered.is_newer_than(root_version(formats.CHECKPOINTS)):
+                    self._require(formats.COMPACT_ROOTS, "The blocks of this backup")
+                for top in upload.tops:
+                    gathered.branch(top, unfilled_index)
                 found: Root | Exception = gathered.graph(check)
             except Exception as error:
                 found = error
@@ -260,7 +293,8 @@ class Restorer:
                 raise _damaged(found.message)
             if isinstance(found, Exception):
                 raise found
-            _check_target(upload.database, upload.replace)
+            _check_target(upload.database, upload.asked)
+            change = self._branches(upload.database, upload.asked, found.database)
             if is_lost := _is_lost(upload.database):
                 self._require(formats.REPAIR, "A restore of a damaged database")
             upload.database.check_size(found)
@@ -276,7 +310,11 @@ class Restorer:
             return
         database = upload.database
         ended = RestoreEnded(
-            upload.name, upload.proposed, transaction_id(context), database.record.number
+            upload.name,
+            upload.proposed,
+            transaction_id(context),
+            database.record.number,
+            branches=None if change is None else RestoredBranches(change, upload.tops),
         )
         if is_lost:  # there is no head to replace, so this server applies it as the others do
             ended = dataclasses.replace(ended, capture=database.record.capture)
@@ -284,10 +322,23 @@ class Restorer:
             return
         self._replica.exchange(database, found)
         self._writer.long_writes.restart(database)
-        self._writer.propose(
-            log_commands.encode_restore(ended), [done(context)], written=[database]
-        )
+        propose = self._writer.propose if change is None else self._writer.propose_directory
+        propose(log_commands.encode_restore(ended), [done(context)], written=[database])
         log.info("restore proposed", name=upload.name, size=upload.proposed)
+
+    def _branches(
+        self, database: Database, asked: BeginRestore, uuid: str
+    ) -> DirectoryChange | None:
+        """The change that creates a restore's branches, if it has any. Raises ``GraphError``."""
+        if not asked.branches:
+            database.check_without_branches("be restored")
+            return None
+        self._require(formats.BACKUP_MANIFESTS, "The branches of a backup")
+        if not _is_lost(database) and database.head.changes.following:
+            raise _refused("A standby cannot have branches", codes.REQUEST_INVALID)
+        parent = structs.replace(database.record, uuid=uuid or database.record.uuid)
+        directory, most = self._replica.databases.directory, self._executor.settings.databases_max
+        return decide_branches(asked.branches, parent, directory, most, replace=asked.replace)
 
     def _cancel(self, context: RequestContext, upload: _Upload) -> None:
         self._upload = None
@@ -306,7 +357,7 @@ class Restorer:
             log_commands.encode_restore(command), [done(context)] if is_last else []
         )
 
-    def _answer(self, context: RequestContext, **row: str | bool) -> None:
+    def _answer(self, context: RequestContext, **row: str | int) -> None:
         body = _PACKER.pack([list(row), [list(row.values())]])
         self._executor.reply(context, context.reply(body=body))
 
@@ -327,17 +378,18 @@ def _check_order(upload: _Upload, part: PartOfRestore) -> None:
         )
 
 
-def _check_target(database: Database, replace: bool) -> None:
+def _check_target(database: Database, asked: BeginRestore) -> None:
     """Raise ``GraphError`` unless a backup may be restored into a database. It may be stopped."""
     if database.dropped:
         raise database.unavailable()
     database.check_not_read_only()
-    database.check_without_branches("be restored")
-    if replace and _is_lost(database):
+    if asked.replace and _is_lost(database):
         return
     root = database.head
+    if asked.follows and not root.changes.following:
+        raise _refused(f"The database '{database.name}' has taken over", codes.REQUEST_INVALID)
     schema = len(root.indexes()) + len(root.constraints())
-    if replace or not (root.node_count or schema):
+    if asked.replace or not (root.node_count or schema):
         return
     raise _refused(
         f"The database '{database.name}' is not empty ({root.node_count} nodes, {schema} indexes "

@@ -20,8 +20,10 @@ from rayft.actors.storage.packed_blocks import split_records
 from rayft.actors.storage.roots import ChangedRoots, Roots
 from rayft.actors.storage.uploaded_blocks import UPLOAD, UploadedBlocks
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import Source
+from rayft.graph.storage.stored.roots import Lender, open_root
 
 __all__ = ["BLOCKS_MAGIC", "CHECKPOINT_BYTES", "RestoreParts"]
 
@@ -99,6 +101,14 @@ class RestoreParts:
     def is_newer_than(self, root_version: int) -> bool:
         """Whether a complete upload is blocks of a later version. Raises ``CorruptionError``."""
         return self._blocks is not None and self._blocks.root_version() > root_version
+
+    def branch(self, top: bytes, lend: Lender) -> Root:
+        """Another graph among the uploaded blocks. Raises ``CorruptionError``."""
+        if (blocks := self._blocks) is None:
+            raise CorruptionError("its branches have not come as blocks")
+        root = open_root(top, blocks, lend=lend)
+        root.changes = ChangeLog()
+        return root
 
     def added_to(self, roots: ChangedRoots) -> ChangedRoots:
         """The roots of a checkpoint of this moment, with the blocks that have come so far."""

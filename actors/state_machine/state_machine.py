@@ -13,6 +13,7 @@ from math import inf
 from typing import NoReturn
 
 from rayft.actors import limits
+from rayft.actors.databases.standby_reports import notes_of
 from rayft.actors.errors import Diverged
 from rayft.actors.execution.executor import Executor
 from rayft.actors.execution.scheduler import Replies
@@ -103,7 +104,9 @@ class StateMachine:
         found = self.room.troubles()
         found |= {peer: text for peer, (at, text) in list(self._unhealthy.items()) if at > since}
         texts = self.health, self.room.memory_trouble, self.archiving.health
-        health = "; ".join(filter(None, texts))
+        replica, now = self.replica, self.executor.runtime.time_of_day()
+        standby = notes_of(replica.standby, replica.databases.directory, now)
+        health = "; ".join(filter(None, (*texts, *standby)))
         return {**found, self.host.server_id: health} if health else found
 
     # ----------------------------------------------------------------- the log

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from rayft.actors.addresses import join_host_port, parse_address
 from rayft.actors.config import SERVER_ID_MAX
+from rayft.actors.databases.standby_reports import STANDBY_NOTE
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax.commands import AddServer, Command, ReplaceServer, ServerAction
 from rayft.graph.errors import CypherSyntaxError
@@ -46,9 +47,13 @@ def obstacles(notes: str) -> list[str]:
     """Those of a server's notes in SHOW SERVERS that forbid stopping another server.
 
     Lack of memory is not among them: all servers have it at once, and a higher limit takes a
-    restart of each.
+    restart of each. Neither is what a standby lacks of another cluster.
     """
-    return [n for n in notes.split("; ") if n and n != OPEN_NOTE and not n.startswith(MEMORY_NOTE)]
+    return [
+        n
+        for n in notes.split("; ")
+        if n and n != OPEN_NOTE and not n.startswith((MEMORY_NOTE, STANDBY_NOTE))
+    ]
 
 
 def parse_server_action(text: str) -> ServerAction:

@@ -51,6 +51,7 @@ from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 
 __all__ = [
+    "BLOCKS",
     "MAGIC",
     "BackupHead",
     "BlockList",
@@ -423,8 +424,6 @@ def read_backup(
             check()
 
     contents = read_contents(reader)
-    if contents.manifest is not None and len(contents.sizes) == 1 and not contents.lists:
-        raise CorruptionError("it may hold denials, and needs `memgraph_ha restore`")
     if len(contents.sizes) > 1 or contents.lists:
         what = "only a list of blocks" if contents.lists else "several databases"
         raise CorruptionError(f"it holds {what}, and needs `memgraph_ha restore`")

@@ -63,6 +63,12 @@ _STORAGE = {
         "rayft_queries_run_by_readers",
         "Queries that readers have run since the server started",
     ),
+    "standby_healthy": ("rayft_standby_healthy", "Whether a standby follows all databases in time"),
+    "standby_databases_behind": (
+        "rayft_standby_databases_behind",
+        "Databases that a standby does not follow, or that are more than a minute behind",
+    ),
+    "standby_lag_seconds": ("rayft_standby_lag_seconds", "The greatest lag of a followed database"),
     "readers_lost": ("rayft_readers_lost", "Readers that have died since the server started"),
 }
 

@@ -258,6 +258,9 @@ DATABASE_FORMS: Final = (
     Form("BACKUP DATABASE", lambda _: BackupDatabase()),
     Form("BACKUP LOG", lambda _: BackupLog()),
     Form("RESTORE DATABASE", _restore, _RESTORE),
-    Form("RESTORE DATABASE BEGIN|END|CANCEL", lambda reader: RestoreDatabase(reader.keywords[-1])),
-    Form("RESTORE DATABASE PART", lambda _: RestorePart()),
+    Form(
+        "RESTORE DATABASE BEGIN|END|CANCEL|ACCESS",
+        lambda reader: RestoreDatabase(reader.keywords[-1]),
+    ),
+    Form("RESTORE DATABASE PART|STATUS", lambda _: RestorePart()),
 )

@@ -161,7 +161,7 @@ def test_a_branch_is_saved_only_if_it_is_named(
     with db.branch("trial") as trial:
         trial.query("CREATE ({x: 'tried'})").consume()
         assert backup([str(tmp_path / "all.backup"), "-a", address]) == 0
-        assert "no branches. Save one with --database: neo4j@trial" in capsys.readouterr().err
+        assert "the branches neo4j@trial (--branches saves them)" in capsys.readouterr().err
         assert backup([file, "--database", "neo4j@trial", "-a", address]) == 0
     assert restore([file, "--as", "copy", "-a", address]) == 0
     assert values(db, "copy") == ["tried"]

@@ -148,9 +148,9 @@ def test_only_what_has_changed_is_sent_and_stored(folder: Folder, graphs: list[R
 def test_blocks_that_only_another_folder_has(folder: Folder, tmp_path: Path) -> None:
     machines = Machines(1)
     machines.lead(1)
-    machines.done(machines.write("UNWIND range(1, 4500) AS x CREATE ({x: x})-[:R]->()"))
-    Folder(tmp_path / "other").back_up(machines.leader.database.view())
-    machines.done(machines.write("MATCH (n {x: 7}) SET n.x = 0 CREATE (n)-[:R]->(n)"))
+    for size in (9_000, 3_000):  # the strings are divided into other blocks than in one go
+        machines.done(machines.write(f"UNWIND range(1, {size}) AS x CREATE ({{x: randomUUID()}})"))
+        Folder(tmp_path / "other").back_up(machines.leader.database.view())
     root = machines.leader.database.view()
     assert holds(folder.back_up(root), root)
 

@@ -6,6 +6,7 @@ import os
 import threading
 import time
 from collections.abc import Iterator
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
@@ -17,24 +18,28 @@ from rayft.actors import limits
 from rayft.actors.auth.users import User, UserChange
 from rayft.actors.backup import log_archive
 from rayft.actors.backup.catalog import backup_outlines, log_heads
+from rayft.actors.backup.choosing import latest_moment
 from rayft.actors.backup.file_names import name_at
 from rayft.actors.backup.files import BackupRefused, inspect_backup
 from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import Location, location_of
 from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.backup.point_in_time import (
+    Chain,
+    chains_of,
     cut_of,
     moment_of,
     plan_restore,
-    read_chains,
     replay,
     spans_text,
-    write_replayed,
 )
+from rayft.actors.backup.restoring import Choice
 from rayft.actors.backup.retention import Policy, decide_retention
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.schedule import Schedule
 from rayft.actors.backup.scratch import Scratch
+from rayft.actors.backup.verification import restorable_moments
+from rayft.actors.cli import backup_commands
 from rayft.actors.databases import changes
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
@@ -55,6 +60,10 @@ from rayft.graph.storage.digest import digest
 START = datetime(2026, 12, 24, 6, tzinfo=UTC)
 
 
+def read_chains(place: Location) -> list[Chain]:
+    return chains_of(log_heads(place).readable.items())
+
+
 class World:
     """Two servers, their common log, a place for backups, and one clock."""
 
@@ -65,6 +74,7 @@ class World:
         for server in self.machines.servers.values():
             server.time_of_day = lambda: self.time.timestamp()
         self.machines.lead(1)
+        self.asks_for_users = False  # as earlier releases
         self.gone = 0  # entries up to here are compacted
         self.said: list[str] = []
         self.archiver = self.new_archiver()
@@ -76,6 +86,7 @@ class World:
         """BACKUP LOG, as the leader answers it."""
         machines, values = self.machines, (after, archived, archived_ms)
         parameters = dict(zip(("after", "archived", "archived_ms"), values, strict=True))
+        parameters["users"] = self.asks_for_users
         request = machines.request(BackupLog, "BACKUP LOG", parameters=parameters)
         machines.submit(request)
         for event in machines.leader.posted:
@@ -127,7 +138,7 @@ class World:
             replica = replay(self.place, plan, saved, moment, scratch)
         file = folder / "restored"
         with file.open("wb") as opened:
-            write_replayed(opened, replica, saved.contents.head, moment)
+            opened.writelines(replica.file(moment))
         SavedBackup(file).verify()
         assert inspect_backup(file).digest == digest(replica.database.view()).hex()
         return plan.backup, replica.database.view()
@@ -171,7 +182,7 @@ def test_any_moment_with_a_change_of_leader(world: World, monkeypatch: pytest.Mo
         backup, root = world.restored(moment + timedelta(seconds=0.5))
         assert digest(root) == state
         assert backup == max(name for name in backups if name < name_at(moment))
-    with pytest.raises(BackupRefused, match=r"Every moment can be restored from 2026-12-24 06:00"):
+    with pytest.raises(BackupRefused, match=r"The archived log reaches from 2026-12-24 06:00"):
         world.restored(world.time + timedelta(seconds=1))
     # Of what is older than the oldest backup no log is kept.
     before = world.place.log_names()
@@ -387,6 +398,67 @@ def test_no_password_is_archived(world: World) -> None:
     files = [read_log_file(world.place.read(name)) for name in world.place.log_names()]
     entries = [entry for _, found in files for entry in found]
     assert len(entries) >= 2 and not any(b"scrypt" in entry.data for entry in entries)
+
+
+def test_users_are_archived_without_their_hashes(world: World) -> None:
+    secret = "Z" * 1_000  # so that the end of an entry falls into one
+    users = tuple(User(f"u{n}", f"$scrypt$ln=1,r=1,p=1$ZZZZ${secret}", 7) for n in range(600))
+    world.asks_for_users = True
+    world.back_up()
+    payload = encode_users(UsersChanged(UserChange(users), TransactionId(1, 2, 3)))
+    world.machines.append(*split(payload, 1_000))
+    world.machines.feed()
+    world.write()
+    world.archiver.turn()
+    files = [read_log_file(world.place.read(name))[1] for name in world.place.log_names()]
+    data = b"".join(entry.data for entries in files for entry in entries)
+    assert b"u599" in data and b"ZZZZ" not in data
+    assert world.restored(world.time)[1].node_count == 1
+
+
+@pytest.mark.parametrize("harm", ["flip", "empty", "delete", "reset"])
+def test_exactly_the_verified_moments_can_be_restored(
+    world: World, monkeypatch: pytest.MonkeyPatch, tmp_path: Path, harm: str
+) -> None:
+    def change(statement: changes.Change) -> None:
+        request = world.machines.request(ChangeDatabases, change=changes.encode_change(statement))
+        world.machines.submit(request)
+        assert world.machines.done(request) == [Status.DONE]
+
+    def write_twice() -> None:
+        for _ in range(2):
+            world.write()
+            world.archiver.turn()
+
+    monkeypatch.setattr(log_archive, "FILE_BYTES", 1)
+    change(changes.AlterDatabase("neo4j", past_seconds=3_600))
+    bookmark = f"rayft:v1:{len(world.machines.log)}"
+    world.write()
+    world.back_up()
+    write_twice()
+    file = tmp_path / world.place.log_names()[-1]
+    data = bytearray(file.read_bytes())
+    data[-20] ^= 1
+    if harm == "reset":
+        change(changes.ResetDatabase("neo4j", bookmark))
+    elif harm == "delete":
+        file.unlink()
+    else:
+        file.write_bytes(data if harm == "flip" else b"")
+    write_twice()
+    assert backup_commands.backup([str(tmp_path), "--verify"]) == (harm != "reset")
+    with pytest.raises(BackupRefused, match="2026-12-24 06:00:03"):
+        world.restored(latest_moment(world.place, world.place.names(), Choice()))
+    world.back_up()
+    write_twice()
+    assert latest_moment(world.place, world.place.names(), Choice()) == world.time
+    spans = restorable_moments(world.place, read_chains(world.place), world.place.names()).spans
+    assert len(spans) == 2
+    halves = (START + timedelta(seconds=half / 2) for half in range(22))
+    for moment in (*halves, *spans[0], *spans[1]):
+        is_verified = any(begin <= moment <= end for begin, end in spans)
+        with nullcontext() if is_verified else pytest.raises(BackupRefused):
+            world.restored(moment)
 
 
 def test_a_long_command_is_archived_as_it_is(world: World, monkeypatch: pytest.MonkeyPatch) -> None:

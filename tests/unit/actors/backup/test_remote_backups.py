@@ -14,10 +14,11 @@ import pytest
 from bolt_cluster import BoltCluster
 
 from rayft.actors.backup import remote
+from rayft.actors.backup.catalog import log_heads
 from rayft.actors.backup.file_names import log_name_at
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.locations import location_of
-from rayft.actors.backup.point_in_time import read_chains
+from rayft.actors.backup.point_in_time import chains_of
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.storage.log_file import LogHead, write_log_file
 
@@ -138,7 +139,7 @@ def test_many_log_files_are_read_at_once(sftp: str, tmp_path: Path) -> None:
         (tmp_path / "backups" / name).write_bytes(
             write_log_file(LogHead("ab", index, index + 1), [])
         )
-    (chain,) = read_chains(location_of(sftp))
+    (chain,) = chains_of(log_heads(location_of(sftp)).readable.items())
     assert len(chain.files) == 40
 
 

@@ -16,6 +16,7 @@ from rayft.actors.backup import standby as standby_module
 from rayft.actors.backup import standby_cluster
 from rayft.actors.backup.standby import NotFollowing, Standby
 from rayft.actors.backup.standby_cluster import StandbyCluster
+from rayft.actors.backup.take_over import take_over
 from rayft.graph.cypher.procedures.cdc_procedures import INVALID
 
 
@@ -44,18 +45,14 @@ def test_a_second_cluster_follows() -> None:
     ):
         other.leader()
         source.execute_query("CREATE (:F {x: 1})")
-        said: list[str] = []
         with pytest.raises(NotFollowing, match="the same cluster"):
-            Standby(source, "neo4j://there", source).begin(replace=True, report=said.append)
-        standby = Standby(source, "neo4j://there", target)
-        standby.begin(replace=False, report=said.append)
-        assert "copied" in said[-1]
+            catch_up(StandbyCluster(source, "neo4j://there", source), replace=True)
+        assert "copied" in catch_up(StandbyCluster(source, "neo4j://there", target))[-1]
         source.execute_query("MATCH (f:F) CREATE (f)-[:R {y: [1.5]}]->(:F {x: 2})")
         source.execute_query("CREATE INDEX FOR (f:F) ON (f.x)")
         catch_up(StandbyCluster(source, "neo4j://there", target))
         again = Standby(source, "neo4j://there", target)  # nothing was remembered here
-        again.begin(replace=False, report=said.append)
-        assert said[-1] == "going on"
+        assert catch_up(StandbyCluster(source, "neo4j://there", target)) == ["going on"]
         cluster.kill(cluster.leader())
         source.execute_query("MATCH (f:F {x: 2}) SET f.x = 3")
         catch_up(StandbyCluster(source, "neo4j://there", target))
@@ -228,6 +225,6 @@ def test_all_databases_are_followed(monkeypatch: pytest.MonkeyPatch) -> None:
         # A process that has not seen the database at this source cannot know that it was dropped.
         there.query("DROP DATABASE sold")
         assert "the source lacks sold" in catch_up(StandbyCluster(source, "there", target))[0]
-        assert standby_cluster.take_over(target) == {"neo4j": "there", "sold": "there"}
+        assert take_over(target).sources == {"neo4j": "there", "sold": "there"}
         here.use("sold").query("CREATE ({x: 5})")
         assert state(here)[1] == ("sold", [], [3, 4, 5])
