@@ -20,42 +20,29 @@ import threading
 from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any
 
-from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.analysis.analysis import analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature
-from rayft.graph.cypher.apoc.periodic import SUMMARIES, Unfolded, has_periodic_call, unfold
-from rayft.graph.cypher.apoc.procedures import APOC_PROCEDURES
+from rayft.graph.cypher.apoc.periodic import Unfolded, has_periodic_call, unfold
 from rayft.graph.cypher.codegen import ADAPTIVE, Policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.functions.registry import arities
-from rayft.graph.cypher.memgraph.procedures import MEMGRAPH_PROCEDURES
 from rayft.graph.cypher.parser.normalise import normalise
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.prepared import Prepared, Shape
-from rayft.graph.cypher.procedures.branch_procedures import BRANCH_PROCEDURES
-from rayft.graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
-from rayft.graph.cypher.procedures.cdc_procedures import CHANGE_PROCEDURES
-from rayft.graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
-from rayft.graph.cypher.procedures.load_csv import LOAD_CSV, NO_FILES
-from rayft.graph.cypher.procedures.neo4j_4_schema import NEO4J_4_SCHEMA
-from rayft.graph.cypher.procedures.procedures import BUILT_IN, Procedure, Procedures, components_25
-from rayft.graph.cypher.procedures.schema_procedures import SCHEMA_PROCEDURES
-from rayft.graph.cypher.procedures.schema_show import SHOW_COLUMNS, SHOWN_COLUMNS, show_procedures
+from rayft.graph.cypher.procedures.load_csv import NO_FILES
+from rayft.graph.cypher.procedures.procedures import Procedure, Procedures
 from rayft.graph.cypher.procedures.show import procedure_name, show_query
-from rayft.graph.cypher.procedures.tool_procedures import TOOL_PROCEDURES
-from rayft.graph.cypher.procedures.user_functions import with_user_functions
-from rayft.graph.cypher.procedures.vector_procedures import SEARCH_PROCEDURES, VECTOR_PROCEDURES
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError
-from rayft.graph.gds.procedures import gds_procedures
 from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
+from rayft.graph.lazy_mapping import LazyMapping
 from rayft.graph.result import Result
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.shared_runs import BatchOutcome, run_batch
@@ -83,9 +70,6 @@ _SHAPES_MAX = 1_000
 # Longer texts are not kept: 1,000 of the longest that the parser takes would fill a gibibyte.
 _KEPT_CHARS_MAX = 16_384
 
-# Procedures of Memgraph besides the algorithms.
-_OF_MEMGRAPH = ("mg.", "periodic.", "schema.", *MEMGRAPH_PROCEDURES)
-
 
 class Engine:
     """Prepares statements. Thread-safe."""
@@ -100,68 +84,28 @@ class Engine:
         load: Procedure = NO_FILES,
     ) -> None:
         """Create an engine with ``procedures`` and ``functions`` besides the built-in ones."""
-        algorithms = algorithm_procedures()
-        callable_ones = {
-            **BUILT_IN,
-            **SCHEMA_PROCEDURES,
-            **NEO4J_4_SCHEMA.procedures,
-            **APOC_PROCEDURES,
-            **TOOL_PROCEDURES,
-            **VECTOR_PROCEDURES,
-            **FULLTEXT_PROCEDURES,
-            **CHANGE_PROCEDURES,
-            **BRANCH_PROCEDURES,
-            **BULK_PROCEDURES,
-            **MEMGRAPH_PROCEDURES,
-            **algorithms,
-            **gds_procedures(),
-            "db.clearQueryCaches": Procedure(
-                "db.clearQueryCaches",
-                (),
-                (("value", "string"),),
-                lambda root, arguments: [(self._forget(),)],
-                description="Forgets the plans of statements that this server has run.",
-            ),
-            **(procedures or {}),
-        }
-        self._procedures: dict[str, Procedure] = {
-            **callable_ones,
-            **show_procedures(callable_ones),
-            **SEARCH_PROCEDURES,
-            "@dbms.components": components_25(callable_ones["dbms.components"]),
-            **SUMMARIES.procedures,
-            LOAD_CSV: load,  # what the clause reads with: see ``procedures/load_csv.py``
-        }
         # Scalar functions besides the built-in ones, by names in lower case.
         self.user_functions: Functions = dict(functions or {})
-        self._procedures = with_user_functions(
-            self._procedures, self.user_functions, SHOW_COLUMNS["functions"]
-        )
-        self._signatures = {
-            name: ProcedureSignature(
-                name,
-                procedure.inputs,
-                procedure.outputs,
-                procedure.writes,
-                optional=len(procedure.defaults),
-                memgraph=name in algorithms or name.startswith(_OF_MEMGRAPH),
-            )
-            for name, procedure in self._procedures.items()
-        }
+        self._given = dict(procedures or {}), load
+        self._procedures = LazyMapping(lambda: self._library[0])
+        self._signatures = LazyMapping(lambda: self._library[1])
         # One that is called like a later built-in function goes on working: in trees its name is in
         # upper case, so that nothing that is known of the other is applied to it.
-        built_in = arities()
-        self._own_names = {n: n.upper() if n in built_in else n for n in self.user_functions}
+        self._own_names = {n: n.upper() if n in arities() else n for n in self.user_functions}
         self._own = {self._own_names[name]: f for name, f in self.user_functions.items()}
-        self._functions = {
-            **built_in,
-            **{n: (f.min_args, f.max_args) for n, f in self._own.items()},
-        }
+        own = {n: (f.min_args, f.max_args) for n, f in self._own.items()}
+        self._functions = LazyMapping(lambda: {**arities(), **own}, arities(libraries=False))
         # Of Cypher, for statements that name none; empty: both. To be set before the first one.
         self.default_version = ""
         self._lock = threading.Lock()
         self._texts: OrderedDict[str, Prepared] = OrderedDict()
         self._shapes: OrderedDict[str, Prepared] = OrderedDict()
+
+    @cached_property
+    def _library(self) -> tuple[Procedures, Mapping[str, ProcedureSignature]]:
+        from rayft.graph.procedure_library import procedure_library
+
+        return procedure_library(*self._given, self.user_functions, self._forget)
 
     def prepare(self, text: str) -> Prepared:
         """Parse and analyse a statement, or take it from the cache.
@@ -218,6 +162,8 @@ class Engine:
             _refuse_hidden(statement)
         show: str | None = None
         if isinstance(statement, ShowCommand):
+            from rayft.graph.cypher.procedures.schema_show import SHOW_COLUMNS, SHOWN_COLUMNS
+
             show = statement.what
             if show not in SHOW_COLUMNS:
                 raise _not_for_engine(f"SHOW {show.upper()}")

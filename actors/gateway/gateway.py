@@ -35,6 +35,7 @@ from rayft.actors.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.gateway.cluster.termination import stop_retries
 from rayft.actors.gateway.cluster.view import Server
 from rayft.actors.gateway.cluster.vouching import vouch_for
+from rayft.actors.gateway.connections import pages  # noqa: F401  # before an upgrade replaces it
 from rayft.actors.gateway.connections.admission import Admission, descriptors_for
 from rayft.actors.gateway.connections.listener import Listener
 from rayft.actors.gateway.frontend import Frontend

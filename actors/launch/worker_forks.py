@@ -45,6 +45,7 @@ PREPARED = (
     "rayft.actors.server.reader_actor",
     "rayft.actors.gateway.gateway_actor",
     "rayft.actors.gateway.gateway",
+    "structlog",
 )
 LOOK_SECONDS = 2.0  # between two looks whether the fork server's parent has ended
 LISTEN_POLL_SECONDS = 0.01

@@ -51,6 +51,7 @@ from rayft.actors.server.timer import Timer
 from rayft.actors.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.storage.data_directory import DataDirectory, removed_text
 from rayft.actors.storage.neighbour_files import NeighbourFiles
+from rayft.graph import procedure_library  # noqa: F401  # now: an upgrade may replace its files
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
 

@@ -21,7 +21,7 @@ from typing import Any, NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.dataclass_fields import field_names
-from rayft.graph.cypher.functions.registry import find_function, known_names
+from rayft.graph.cypher.functions.registry import find_function, is_known
 
 __all__ = [
     "ANY_KEY",
@@ -175,7 +175,7 @@ def _is_volatile(call: Any) -> bool:
     if not isinstance(call, s.FunctionCall):
         return True  # procedures do not declare it
     function = find_function(call.name)
-    return call.name not in known_names() if function is None else function.volatile
+    return not is_known(call.name) if function is None else function.volatile
 
 
 def reads_structure(tree: Any) -> bool:
@@ -197,7 +197,7 @@ def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) 
         return _NOTHING
     if name in _FUNCTIONS and all(_is_plain(argument, plain) for argument in call.arguments):
         return _NOTHING
-    return _FUNCTIONS.get(name, _NOTHING if name in known_names() else _EVERYTHING)
+    return _FUNCTIONS.get(name, _NOTHING if is_known(name) else _EVERYTHING)
 
 
 def is_write(plan: p.Plan) -> bool:

@@ -47,11 +47,13 @@ def test_it_is_a_good_guest(tmp_path: Path) -> None:
 
         db = rayft.open("graph")
         db.query("UNWIND range(1, 50000) AS i CREATE (:N {i: i, text: toString(i)})")
+        db.query("MATCH (n:N) WHERE size(n.text) > 1 RETURN sum(n.i)").all()
         assert state() == before and open is builtin
         process = psutil.Process()
         assert not process.children()
         assert not (getattr(process, "net_connections", None) or process.connections)("inet")
-        unneeded = {"ray", "structlog", "scipy", "prometheus_client"}
+        unneeded = {"ray", "structlog", "scipy", "prometheus_client", "rapidfuzz"}
+        unneeded |= {"rayft.graph.procedure_library", "rayft.graph.cypher.apoc.registry"}
         assert not unneeded & set(sys.modules), unneeded & set(sys.modules)
         """,
     )

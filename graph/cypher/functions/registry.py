@@ -1,4 +1,8 @@
-"""All built-in functions by name."""
+"""All built-in functions by name.
+
+The *libraries* are the functions of APOC, GDS and Memgraph. Their names have a dot, and they are
+imported when the first of them is asked for.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,6 @@ from dataclasses import replace
 from functools import cache
 
 from rayft.graph.cypher.apoc.aggregation import AGGREGATION
-from rayft.graph.cypher.apoc.registry import NAMESPACES
 from rayft.graph.cypher.functions import (
     aggregates,
     entities,
@@ -22,31 +25,18 @@ from rayft.graph.cypher.functions import (
     uuids,
     vectors,
 )
-from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.definition import Family, Function
 from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
-from rayft.graph.cypher.memgraph.functions import FUNCTIONS
 from rayft.graph.cypher.syntax.trees import AGGREGATES, GQL_NAMES
-from rayft.graph.gds.functions import GDS_FUNCTIONS
 from rayft.graph.gds.names import PROJECT
 
-__all__ = ["FORMS", "arities", "descriptions", "find_function", "known_names"]
+__all__ = ["FORMS", "arities", "descriptions", "find_function", "is_known", "known_names"]
 
 # Functions that are forms of their own: they do not evaluate all their arguments.
 FORMS = frozenset({"coalesce", "exists"})
 
 
-_FAMILIES = (
-    tuple(
-        module.FAMILY
-        for module in (entities, lists, numeric, scalar, spatial, strings, temporal, uuids, vectors)
-    )
-    + NAMESPACES
-    + (
-        FUNCTIONS,
-        GDS_FUNCTIONS,
-        similarity.FAMILY,
-    )
-)
+_MODULES = entities, lists, numeric, scalar, similarity, spatial, strings, temporal, uuids, vectors
 # Forms are read by the parser, so no family has them.
 _FORMS = {
     "List": """
@@ -84,10 +74,21 @@ coalesce(input :: ANY) :: ANY
 }
 
 
+def _families(libraries: bool) -> tuple[Family, ...]:
+    own = tuple(module.FAMILY for module in _MODULES)
+    if not libraries:
+        return own
+    from rayft.graph.cypher.apoc.registry import NAMESPACES
+    from rayft.graph.cypher.memgraph.functions import FUNCTIONS
+    from rayft.graph.gds.functions import GDS_FUNCTIONS
+
+    return *own, *NAMESPACES, FUNCTIONS, GDS_FUNCTIONS
+
+
 @cache
-def _functions() -> dict[str, Function]:
+def _functions(libraries: bool = True) -> dict[str, Function]:
     found: dict[str, Function] = {}
-    for family in (*_FAMILIES, hidden.FAMILY):
+    for family in (*_families(libraries), hidden.FAMILY):
         for name, function in family.functions.items():
             assert name not in found, f"{name} is defined by two families"
             found[name] = function
@@ -99,23 +100,28 @@ def _functions() -> dict[str, Function]:
 
 def find_function(name: str) -> Function | None:
     """The scalar function with this name (in lower case)."""
-    return _functions().get(name)
+    return _functions(libraries=False).get(name) or _functions(libraries="." in name).get(name)
+
+
+def is_known(name: str) -> bool:
+    """Whether a name is among the ``known_names``."""
+    return name in known_names(libraries="." in name)
 
 
 @cache
-def known_names() -> frozenset[str]:
+def known_names(libraries: bool = True) -> frozenset[str]:
     """Names, in lower case, of everything that may be called: aggregates and forms included."""
-    found = frozenset(name for name in _functions() if not name.startswith("@"))
+    found = frozenset(name for name in _functions(libraries) if not name.startswith("@"))
     return found | AGGREGATES | FORMS
 
 
 @cache
-def arities() -> Mapping[str, tuple[int, int | None]]:
+def arities(libraries: bool = True) -> Mapping[str, tuple[int, int | None]]:
     """The least and the greatest number of arguments of each known name; ``None``: any number."""
     found: dict[str, tuple[int, int | None]] = dict.fromkeys(AGGREGATES, (0, None))
     found.update({name: one[:2] for name, one in AGGREGATION.aggregates.items()})
     found.update({"coalesce": (1, None), "exists": (1, 1), PROJECT: (2, 5)})
-    for name, function in _functions().items():
+    for name, function in _functions(libraries).items():
         found[name] = (function.min_args, function.max_args)
     return found
 
@@ -126,7 +132,7 @@ def descriptions() -> tuple[Description, ...]:
     found = read_descriptions("Aggregating", aggregates.DESCRIPTIONS)
     for category, text in _FORMS.items():
         found += read_descriptions(category, text)
-    for family in _FAMILIES:
+    for family in _families(libraries=True):
         found += family.descriptions
     older = {
         name: each for each in found for name in GQL_NAMES if GQL_NAMES[name] == each.name.lower()

@@ -1,0 +1,38 @@
+"""A table whose entries are loaded when they are first needed, so that programs start sooner."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from typing import TypeVar
+
+__all__ = ["LazyMapping"]
+
+V = TypeVar("V")
+
+
+class LazyMapping(Mapping[str, V]):
+    """The mapping that ``load`` returns. Keys of its part ``at_hand`` are found without loading.
+
+    Threads may share it. Then ``load`` may be called more than once.
+    """
+
+    def __init__(
+        self, load: Callable[[], Mapping[str, V]], at_hand: Mapping[str, V] | None = None
+    ) -> None:
+        self._load = load
+        self._at_hand = at_hand or {}
+        self._loaded: Mapping[str, V] | None = None
+
+    def _all(self) -> Mapping[str, V]:
+        if self._loaded is None:
+            self._loaded = self._load()
+        return self._loaded
+
+    def __getitem__(self, key: str) -> V:
+        return self._at_hand[key] if key in self._at_hand else self._all()[key]
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._all())
+
+    def __len__(self) -> int:
+        return len(self._all())

@@ -1,0 +1,87 @@
+"""All procedures that a statement can call: APOC, algorithms, search, and those behind SHOW.
+
+An engine imports this module for the first statement that needs one of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from rayft.graph.algorithms.procedures import algorithm_procedures
+from rayft.graph.cypher.analysis.base import ProcedureSignature
+from rayft.graph.cypher.apoc.periodic import SUMMARIES
+from rayft.graph.cypher.apoc.procedures import APOC_PROCEDURES
+from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.memgraph.procedures import MEMGRAPH_PROCEDURES
+from rayft.graph.cypher.procedures.branch_procedures import BRANCH_PROCEDURES
+from rayft.graph.cypher.procedures.bulk_procedures import BULK_PROCEDURES
+from rayft.graph.cypher.procedures.cdc_procedures import CHANGE_PROCEDURES
+from rayft.graph.cypher.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
+from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
+from rayft.graph.cypher.procedures.neo4j_4_schema import NEO4J_4_SCHEMA
+from rayft.graph.cypher.procedures.procedures import BUILT_IN, Procedure, Procedures, components_25
+from rayft.graph.cypher.procedures.schema_procedures import SCHEMA_PROCEDURES
+from rayft.graph.cypher.procedures.schema_show import SHOW_COLUMNS, show_procedures
+from rayft.graph.cypher.procedures.tool_procedures import TOOL_PROCEDURES
+from rayft.graph.cypher.procedures.user_functions import with_user_functions
+from rayft.graph.cypher.procedures.vector_procedures import SEARCH_PROCEDURES, VECTOR_PROCEDURES
+from rayft.graph.gds.procedures import gds_procedures
+
+__all__ = ["procedure_library"]
+
+# Procedures of Memgraph besides the algorithms.
+_OF_MEMGRAPH = ("mg.", "periodic.", "schema.", *MEMGRAPH_PROCEDURES)
+
+
+def procedure_library(
+    procedures: Procedures, load: Procedure, functions: Functions, forget: Callable[[], str]
+) -> tuple[Procedures, Mapping[str, ProcedureSignature]]:
+    """The built-in and the given procedures by name, and their signatures.
+
+    ``forget`` empties the engine's caches. The other arguments are those of ``Engine``.
+    """
+    algorithms = algorithm_procedures()
+    callable_ones = {
+        **BUILT_IN,
+        **SCHEMA_PROCEDURES,
+        **NEO4J_4_SCHEMA.procedures,
+        **APOC_PROCEDURES,
+        **TOOL_PROCEDURES,
+        **VECTOR_PROCEDURES,
+        **FULLTEXT_PROCEDURES,
+        **CHANGE_PROCEDURES,
+        **BRANCH_PROCEDURES,
+        **BULK_PROCEDURES,
+        **MEMGRAPH_PROCEDURES,
+        **algorithms,
+        **gds_procedures(),
+        "db.clearQueryCaches": Procedure(
+            "db.clearQueryCaches",
+            (),
+            (("value", "string"),),
+            lambda root, arguments: [(forget(),)],
+            description="Forgets the plans of statements that this server has run.",
+        ),
+        **procedures,
+    }
+    found: dict[str, Procedure] = {
+        **callable_ones,
+        **show_procedures(callable_ones),
+        **SEARCH_PROCEDURES,
+        "@dbms.components": components_25(callable_ones["dbms.components"]),
+        **SUMMARIES.procedures,
+        LOAD_CSV: load,  # what the clause reads with: see ``procedures/load_csv.py``
+    }
+    found = with_user_functions(found, functions, SHOW_COLUMNS["functions"])
+    signatures = {
+        name: ProcedureSignature(
+            name,
+            procedure.inputs,
+            procedure.outputs,
+            procedure.writes,
+            optional=len(procedure.defaults),
+            memgraph=name in algorithms or name.startswith(_OF_MEMGRAPH),
+        )
+        for name, procedure in found.items()
+    }
+    return found, signatures
