@@ -69,8 +69,9 @@ def moved_homes(users: Users, directory: Directory, change: DirectoryChange) -> 
     """
     pairs = ((directory.numbered(record.number), record) for record in change.stored)
     new_names = {old.name: new.name for old, new in pairs if old and old.name != new.name}
-    dropped = filter(None, map(directory.numbered, change.dropped))
-    freed = {name for record in dropped if not record.is_branch for name in record.names}
+    numbers = *change.dropped, *(record.number for record in change.stored)
+    earlier = filter(None, map(directory.numbered, numbers))
+    freed = {name for record in earlier if not record.is_branch for name in record.names}
     freed.difference_update(*(record.names for record in change.stored))
     moved = []
     for user in users if new_names or freed else ():

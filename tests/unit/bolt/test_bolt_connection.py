@@ -686,7 +686,7 @@ def test_valid_requests_before_a_violation_are_answered() -> None:
 def test_a_stranger_has_little_room() -> None:
     connection = connected()
     connection.receive_data(b"\xff\xff")
-    expect_violation(connection, "limit of 8192 bytes")
+    expect_violation(connection, "limit of 32768 bytes")
 
     connection = connected()
     connection.receive_data(message(RequestTag.HELLO, {"a": [[[1]]]}))

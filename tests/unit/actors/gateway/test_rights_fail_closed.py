@@ -118,6 +118,15 @@ def test_privileges_on_the_home_database_open_no_later_one_of_its_name(site: Sit
     assert site.ask("tenant", read) == [["a", None]]
     administer(site, "REVOKE ROLE reader FROM tenant", "ALTER USER tenant SET HOME DATABASE former")
     assert site.ask("tenant", read) == [["a", None]]
+    administer(
+        site,
+        "CREATE ALIAS nick FOR DATABASE acme",
+        "ALTER USER tenant SET HOME DATABASE nick",
+        "ALTER ALIAS nick SET DATABASE TARGET former",
+    )
+    assert site.ask("tenant", read, "former") == [["a", None]]
+    administer(site, "DROP ALIAS nick FOR DATABASE", "CREATE DATABASE nick")
+    assert site.code("tenant", read, "nick") == FORBIDDEN
 
 
 def test_a_projection_is_not_described_to_a_user_who_may_no_longer_read_it(site: Site) -> None:
