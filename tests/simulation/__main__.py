@@ -20,6 +20,7 @@ from tests.simulation.simulation import (
     run_with_branches,
     run_with_checkpoints,
     run_with_databases,
+    run_with_meetings,
     run_with_readers,
     run_with_witness,
 )
@@ -38,17 +39,20 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--checkpoints", action="store_true", help="many checkpoints and merges")
     parser.add_argument("--branches", action="store_true", help="databases and their branches")
     parser.add_argument("--readers", action="store_true", help="with reader actors")
+    parser.add_argument("--meetings", action="store_true", help="transactions that wait")
     given = parser.parse_args(arguments)
     if given.seed is not None:
         draw = Swarm.with_databases if given.databases else given.witness and Swarm.with_witness
         draw = Swarm.with_checkpoints if given.checkpoints else draw
         draw = Swarm.with_branches if given.branches else draw
         draw = Swarm.with_readers if given.readers else draw
+        draw = Swarm.with_meetings if given.meetings else draw
         return _one(given.seed, given.trace, draw(given.seed) if draw else None)
     run = run_with_databases if given.databases else run_with_witness if given.witness else run_seed
     run = run_with_checkpoints if given.checkpoints else run
     run = run_with_branches if given.branches else run
     run = run_with_readers if given.readers else run
+    run = run_with_meetings if given.meetings else run
     return _many(run, given.first, given.seeds, given.jobs)
 
 
@@ -100,6 +104,7 @@ def report(result: Result) -> str:
         kind = " --databases"
     kind = " --checkpoints" if result.swarm.checkpoint_us else kind
     kind = " --branches" if result.swarm.branches else kind
+    kind = " --meetings" if result.swarm.meetings else kind
     kind = " --readers" if result.swarm.readers else kind
     return (
         f"seed {result.seed} failed, {result.failure.kind}: {result.failure.check}\n"

@@ -18,7 +18,7 @@ from rayft.actors.bookmarks import bookmark_of, index_of
 from rayft.actors.gateway.http.bolt_client import BoltFailure
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, NOT_A_LEADER
 from tests.checkers.history import Operation, Outcome
-from tests.simulation import oracle, verdicts
+from tests.simulation import meeting, oracle, verdicts
 from tests.simulation.branching import Branching
 from tests.simulation.gateway import GatewayLost, SimulatedGateway, rows_of
 from tests.simulation.operator import operate
@@ -35,6 +35,7 @@ REGISTERS = 3
 LISTS = 3
 USERS = 4
 TENANTS = 3  # clients of other databases
+VISITORS = 4  # clients whose transactions meet
 BLOB_NODES = 6
 PAUSE_US = 5_000  # before something that must succeed is asked again
 ATTEMPTS = 6  # at a write with a name
@@ -103,6 +104,7 @@ class Clients:
         self._values: dict[int, list[int]] = {}
         self.last_index = 0  # bookmark of the last answer
         self._bookmarks: dict[int, int] = {}  # of each client's last answer about lists
+        self.meeting = meeting.Meeting(world)
         self.tenants = Tenants(world)
         self.branching = Branching(world)
         self.recalling = Recalling(world)
@@ -113,6 +115,8 @@ class Clients:
         self._spawn("setup", self._setup())
         for number in range(self.world.swarm.clients):
             self._spawn(f"client {number}", self._client(number))
+        for number in range(VISITORS if self.world.swarm.meetings else 0):
+            self._spawn(f"visitor {number}", self.meeting.work())
         for number in range(TENANTS if self.world.swarm.databases else 0):
             self._spawn(f"tenant {number}", self.tenants.work(changes=number == 0))
         for number in range(TENANTS if self.world.swarm.branches else 0):
@@ -242,7 +246,7 @@ class Clients:
     # ----------------------------------------------------------------- what clients do
 
     async def _setup(self) -> None:
-        for query in SETUP:
+        for query in (*SETUP, *(meeting.SETUP if self.world.swarm.meetings else ())):
             await self.must(query)
         self.ready = True
 
@@ -481,6 +485,8 @@ class Clients:
         oracle.judge(self.history, found)
         now_us, serializable = self.world.scheduler.now_us, self.world.swarm.serializable
         verdicts.judge(self.history, found, asked_us, now_us, serializable=serializable)
+        if self.world.swarm.meetings:
+            await self.meeting.scan()
         if self.world.swarm.databases:
             await self.tenants.scan()
         if self.world.swarm.branches:

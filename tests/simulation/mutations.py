@@ -62,6 +62,7 @@ from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
 from rayft.graph.storage.writes.branch import Branch
 from rayft.graph.storage.writes.entity_changes import RelationshipDeleted
+from tests.simulation import lock_mutations
 from tests.simulation.process import Process
 from tests.simulation.simulation import (
     Result,
@@ -70,6 +71,7 @@ from tests.simulation.simulation import (
     run_with_checkpoints,
     run_with_damage,
     run_with_databases,
+    run_with_meetings,
     run_with_stalls,
     run_with_witness,
 )
@@ -831,6 +833,10 @@ _ALL = (
         "followers do not heed the database that an entry names",
         "state that was written for one graph",
         run=run_with_databases,
+    ),
+    *(
+        Mutation(patch, str(patch.__doc__), "locks with read refreshing", run=run_with_meetings)
+        for patch in lock_mutations.PATCHES
     ),
 )
 

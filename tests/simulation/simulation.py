@@ -50,6 +50,7 @@ __all__ = [
     "run_with_checkpoints",
     "run_with_damage",
     "run_with_databases",
+    "run_with_meetings",
     "run_with_stalls",
     "run_with_witness",
 ]
@@ -387,6 +388,11 @@ def run_with_witness(seed: int) -> Result:
 def run_with_databases(seed: int) -> Result:
     """Run a seed with databases that are created, replaced and dropped."""
     return run_seed(seed, Options(swarm=Swarm.with_databases(seed)))
+
+
+def run_with_meetings(seed: int) -> Result:
+    """Run a seed with transactions that wait, move to newer states, and deadlock."""
+    return run_seed(seed, Options(swarm=Swarm.with_meetings(seed)))
 
 
 def run_with_branches(seed: int) -> Result:

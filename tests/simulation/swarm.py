@@ -101,6 +101,7 @@ class Swarm:
     checkpoint_us: int = 0
     # Further clients create, use, replace and drop other databases (``tenants.py``).
     databases: bool = False
+    meetings: bool = False  # further clients send transactions that wait for each other
     branches: bool = False  # and yet others use, merge and drop branches, and use the past
     readers: int = 0  # of each server (``readers.py``)
 
@@ -192,6 +193,11 @@ class Swarm:
         """With a reader for each server, many checkpoints, and for every other seed branches."""
         swarm = cls.with_branches(seed) if seed % 2 else cls.with_checkpoints(seed)
         return replace(swarm, readers=1)
+
+    @classmethod
+    def with_meetings(cls, seed: int) -> Swarm:
+        """As that seed draws it, with transactions of several statements on the same nodes."""
+        return replace(cls.draw(Random(seed)), meetings=True)
 
     @classmethod
     def with_databases(cls, seed: int) -> Swarm:
