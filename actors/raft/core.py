@@ -244,9 +244,11 @@ class RaftCore:
         """
         leadership = self._state.leadership
         commit_index = self._state.log.commit_index
-        if leadership is None or not lease.holds(leadership, now_ms, commit_index):
+        if leadership is None:
             return -1
-        return commit_index
+        if self._state.config.alone and not self._state.other_voters:  # nobody else can lead
+            return commit_index if commit_index >= leadership.lease_start else -1
+        return commit_index if lease.holds(leadership, now_ms, commit_index) else -1
 
     @property
     def applied_index(self) -> int:
