@@ -16,7 +16,7 @@ from rayft.actors.transfer.mapping.description import describe
 from rayft.actors.transfer.mapping.mapping_file import MappingFile, save_mapping
 from rayft.actors.transfer.mapping.options import Choice, Options, Question
 from rayft.actors.transfer.mapping.proposal import Proposal
-from rayft.actors.transfer.plan import Plan, propose_for
+from rayft.actors.transfer.plan import Plan, propose_for, saved_proposal
 
 __all__ = ["confirm", "has_terminal", "make_plan", "open_files", "save_plan"]
 
@@ -64,10 +64,7 @@ def make_plan(
 ) -> Plan:
     """Settle the mappings, and show them. Raises ``FileProblem`` if nobody can be asked."""
     if saved:
-        tables = [named.table for named in files.tables]
-        proposal = Proposal(saved.mappings(tables))
-        used = [table for table, _ in proposal.tables]
-        proposal.notes = [f"{t.origin} is not in the mapping" for t in tables if t not in used]
+        proposal = saved_proposal(files, saved)
         options = _with_saved(options, saved)
     else:
         proposal, options = _settled(files, options, database)

@@ -18,15 +18,16 @@ seen, so its reads always show its own writes, from whichever server.
 
 from __future__ import annotations
 
-import ast
 import asyncio
 import inspect
 import operator
+import os
 import time
 import warnings
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from datetime import datetime, timedelta
 from functools import partial
+from html import escape
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar, overload
 
@@ -34,31 +35,24 @@ from rayft.actors.backup.files import checked_rows, receive_backup
 from rayft.actors.backup.restoring import Choice, restore_backup
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.client.asynchronous import Aside
-from rayft.actors.client.batch_writer import write_frame
 from rayft.actors.client.bolt_connection import Endpoint
+from rayft.actors.client.bulk.batch_writer import write_frame
+from rayft.actors.client.bulk.import_summary import FileImportSummary, ImportSummary
+from rayft.actors.client.bulk.progress import with_progress
 from rayft.actors.client.cdc import Changes
 from rayft.actors.client.connection_pool import ConnectionPool
 from rayft.actors.client.discovery import Place, secret_endpoint
 from rayft.actors.client.errors import QueryError
 from rayft.actors.client.handle_result import Record, Result
-from rayft.actors.client.import_summary import ImportSummary
 from rayft.actors.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.client.server_methods import ServerMethods
 from rayft.actors.client.transaction import Transaction
 from rayft.actors.data_frames.frame import Frame
 from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.databases.positions import past_name
+from rayft.actors.errors import RayftError
 from rayft.actors.storage.backup_file import BackupHead
 from rayft.actors.storage.backup_manifest import Wanted
-from rayft.graph.cypher.syntax.commands import (
-    AddServer,
-    DemoteServer,
-    PromoteServer,
-    RemoveServer,
-    ReplaceServer,
-    ServerAction,
-    ShowServers,
-    TransferTo,
-)
 
 if TYPE_CHECKING:
     import networkx
@@ -70,6 +64,13 @@ __all__ = ["Database", "Transaction", "checked_name"]
 
 # How long a transaction is retried after retryable errors.
 RETRY_SECONDS_MAX = 30.0
+# How long a notebook waits for the size of a database that it shows.
+SHOWING_SECONDS_MAX = 3.0
+_SIZE = """
+CALL () { MATCH (n) RETURN count(n) AS nodes }
+CALL () { MATCH ()-[r]->() RETURN count(r) AS relationships }
+RETURN nodes, relationships
+"""
 
 T = TypeVar("T")
 P = ParamSpec("P")
@@ -78,7 +79,7 @@ D = TypeVar("D", bound="Database")
 End = tuple[str, str | Sequence[str] | Mapping[str, str]]
 
 
-class Database:
+class Database(ServerMethods):
     """A handle to a running database, as ``connect`` and ``open`` return it.
 
     Threads may share a handle. It can be passed to Ray's tasks and actors, which then open
@@ -360,8 +361,8 @@ class Database:
             db.import_nodes(people, "Person", key="email")
 
         Args:
-            frame: of pandas, polars (also a lazy one) or Arrow. A named index counts as a column.
-                A missing value is no property.
+            frame: a list of dictionaries, or a frame of pandas, polars (also a lazy one) or Arrow.
+                A named index counts as a column. A missing value is no property.
             label: one, or several. Nodes are found again by the first.
             key: the column or columns that identify a node. They get a uniqueness constraint, and
                 a row whose node exists updates it. Without a key, a row adds nothing if the graph
@@ -374,7 +375,7 @@ class Database:
             QueryError, NotReachable: a part may have been written. Unless ``append`` is set, the
                 same call completes the import and doubles nothing.
         """
-        from rayft.actors.client.frame_import import import_nodes
+        from rayft.actors.client.bulk.frame_import import import_nodes
 
         return import_nodes(self._runner, frame, label, key, append)
 
@@ -406,7 +407,7 @@ class Database:
                 out. ``"skip"`` also leaves out rows in which an end is a missing value.
             frame, append: as for ``import_nodes``, which also says what is raised.
         """
-        from rayft.actors.client.frame_import import import_relationships
+        from rayft.actors.client.bulk.frame_import import import_relationships
 
         ends = start, end
         return import_relationships(self._runner, frame, type, ends, key, missing_nodes, append)
@@ -432,9 +433,35 @@ class Database:
 
         Raises what ``import_nodes`` raises.
         """
-        from rayft.actors.client.frame_import import import_networkx
+        from rayft.actors.client.bulk.frame_import import import_networkx
 
         return import_networkx(self._runner, graph, label, type, key)
+
+    def import_files(self, *paths: str | os.PathLike[str], **options: Any) -> FileImportSummary:
+        """Import files and folders as ``memgraph_ha import`` does, but without asking.
+
+        ::
+
+            print(db.import_files("shop/"))
+            db.import_files(nodes={"Person": "people.csv"}, id="email")
+
+        The files are tables (CSV, JSON, Parquet, Excel, SQLite), GraphML or Cypher scripts, which
+        this process reads. Labels, keys and relationships are guessed; the summary says how. Rows
+        that are left out cause a ``UserWarning``. The same call continues an interrupted import.
+
+        Args:
+            options: the command's flags about files, with underscores, such as ``delimiter=";"``,
+                ``mapping="shop.yaml"`` or ``undo=True``. ``start`` and ``end`` stand for ``--from``
+                and ``--to``. A flag that may be repeated takes a list or a dictionary, too.
+
+        Raises:
+            FrameError: a file cannot be imported, or leaves something open. The message says what
+                was written, and which argument decides.
+            QueryError, NotReachable: a part may have been written.
+        """
+        from rayft.actors.client.bulk.file_import import import_files
+
+        return import_files(self._runner, paths, options)
 
     def outcome(self, transaction_id: str, *, since: int | None = None) -> Record:
         """Find out whether the write with this ``transaction_id`` was committed.
@@ -489,7 +516,9 @@ class Database:
         """
         wanted = Wanted(users, branches)
         rows = self.use(self.name or SYSTEM_DATABASE).query("BACKUP DATABASE", wanted.parameters())
-        return receive_backup(Path(path), checked_rows((row["part"] for row in rows), wanted))
+        return receive_backup(
+            Path(path), checked_rows(with_progress(row["part"] for row in rows), wanted)
+        )
 
     def restore(
         self,
@@ -572,58 +601,6 @@ class Database:
     def _register(self, name: str, registration: bytes) -> None:
         values = {"name": name, "registration": registration}
         self.query("CALL rayft.handle.register($name, $registration)", values)
-
-    def storage_info(self) -> list[Record]:
-        """Return the rows of SHOW STORAGE INFO: a server id, an item and its value."""
-        return self.query("SHOW STORAGE INFO").all()
-
-    def raft_info(self) -> list[dict[str, Any]]:
-        """Return the role, term, leader and indexes of each server that answers."""
-        rows = self.query("CALL rayft.handle.servers()", read=True)
-        return [ast.literal_eval(row["status"]) for row in rows]
-
-    def servers(self) -> list[Record]:
-        """Return the rows of SHOW SERVERS: one record for each server, as the leader sees it."""
-        return self.query("SHOW SERVERS").all()
-
-    def add_server(
-        self, server_id: int, address: str, *, learner: bool = False, witness: bool = False
-    ) -> str:
-        """Add a waiting server at ``address`` (host:rpc_port), and return a message.
-
-        The server votes as soon as it has caught up; ``servers`` shows its progress. A ``learner``
-        never votes. A ``witness`` votes and keeps the log, but holds no graph.
-
-        Like all changes of membership, this raises ``QueryError``. Its ``outcome`` is "not done" if
-        the change was refused, and "unknown" if the leader was lost meanwhile.
-        """
-        return self._changed(AddServer(server_id, address, learner, witness))
-
-    def remove_server(self, server_id: int) -> str:
-        """Remove a server from the cluster for good. Its id cannot be used again."""
-        return self._changed(RemoveServer(server_id))
-
-    def replace_server(
-        self, old_id: int, server_id: int, address: str, *, witness: bool = False
-    ) -> str:
-        """Replace the server ``old_id``, which may be dead, by a waiting server at ``address``."""
-        return self._changed(ReplaceServer(old_id, server_id, address, witness))
-
-    def promote_server(self, server_id: int) -> str:
-        """Make a learner a voter."""
-        return self._changed(PromoteServer(server_id))
-
-    def demote_server(self, server_id: int) -> str:
-        """Make a voter a learner, which receives the log and does not vote."""
-        return self._changed(DemoteServer(server_id))
-
-    def transfer_leadership(self, server_id: int = 0) -> str:
-        """Make another server the leader; by default the one whose log is most up to date."""
-        return self._changed(TransferTo(server_id))
-
-    def _changed(self, statement: ServerAction) -> str:
-        assert not isinstance(statement, ShowServers)
-        return str(self.query(str(statement)).single()["result"])
 
     def serve(self, port: int = 0) -> str:
         """Serve a database of ``open`` to other clients, and return its ``bolt://`` address.
@@ -804,6 +781,12 @@ class Database:
             lambda: self.import_networkx(graph, label=label, type=type, key=key)
         )
 
+    async def aimport_files(
+        self, *paths: str | os.PathLike[str], **options: Any
+    ) -> FileImportSummary:
+        """Import files as ``import_files`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.import_files(*paths, **options))
+
     async def abranch(
         self,
         name: str | None = None,
@@ -869,50 +852,6 @@ class Database:
         """Remove a function as ``unregister`` does, without blocking the event loop."""
         await self._aside.aside(lambda: self.unregister(name))
 
-    async def astorage_info(self) -> list[Record]:
-        """Return the rows of ``storage_info`` without blocking the event loop."""
-        return await self._aside.aside(self.storage_info)
-
-    async def araft_info(self) -> list[dict[str, Any]]:
-        """Return the dictionaries of ``raft_info`` without blocking the event loop."""
-        return await self._aside.aside(self.raft_info)
-
-    async def aservers(self) -> list[Record]:
-        """Return the records of ``servers`` without blocking the event loop."""
-        return await self._aside.aside(self.servers)
-
-    async def aadd_server(
-        self, server_id: int, address: str, *, learner: bool = False, witness: bool = False
-    ) -> str:
-        """Add a server as ``add_server`` does, without blocking the event loop."""
-        return await self._aside.aside(
-            lambda: self.add_server(server_id, address, learner=learner, witness=witness)
-        )
-
-    async def aremove_server(self, server_id: int) -> str:
-        """Remove a server as ``remove_server`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.remove_server(server_id))
-
-    async def areplace_server(
-        self, old_id: int, server_id: int, address: str, *, witness: bool = False
-    ) -> str:
-        """Replace a server as ``replace_server`` does, without blocking the event loop."""
-        return await self._aside.aside(
-            lambda: self.replace_server(old_id, server_id, address, witness=witness)
-        )
-
-    async def apromote_server(self, server_id: int) -> str:
-        """Promote a learner as ``promote_server`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.promote_server(server_id))
-
-    async def ademote_server(self, server_id: int) -> str:
-        """Demote a voter as ``demote_server`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.demote_server(server_id))
-
-    async def atransfer_leadership(self, server_id: int = 0) -> str:
-        """Change the leader as ``transfer_leadership`` does, without blocking the event loop."""
-        return await self._aside.aside(lambda: self.transfer_leadership(server_id))
-
     async def aserve(self, port: int = 0) -> str:
         """Open a port as ``serve`` does, without blocking the event loop."""
         return await self._aside.aside(lambda: self.serve(port))
@@ -928,6 +867,22 @@ class Database:
         await self.aclose()
 
     # ----------------------------------------------------------------- inside
+
+    def __repr__(self) -> str:
+        place = "closed" if self._pool.closed else self._pool.location or "not connected yet"
+        return f"<{type(self).__name__} {self.name or '(home)'}: {place}>"
+
+    def _repr_html_(self) -> str:
+        """Render the database's name, size and address for a notebook."""
+        name = self.name or "(home)"
+        try:
+            result = self.query(_SIZE, read="bookmark", timeout=SHOWING_SECONDS_MAX)
+            size = "{:,} nodes, {:,} relationships".format(*result.single())
+            name = result.summary.get("db", name)
+        except RayftError as error:
+            size = str(error)
+        place = escape(self._pool.location)
+        return f"<b>Rayft database {escape(name)}</b><br>{escape(size)}<br>{place}"
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Pickle the handle so that a process on any host gets a handle to the same database."""

@@ -8,11 +8,11 @@ defined. Every release has these names; what only servers send one another is in
 from __future__ import annotations
 
 from rayft.actors.client.branch import Branch
+from rayft.actors.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.actors.client.connecting import connect, open
 from rayft.actors.client.errors import MergeConflictError, NotReachable, QueryError, ResultError
 from rayft.actors.client.handle import Database, Transaction
 from rayft.actors.client.handle_result import Record, Result
-from rayft.actors.client.import_summary import ImportSummary
 from rayft.actors.client.parameters import ParameterError
 from rayft.actors.config import ConfigurationError
 from rayft.actors.data_frames.extras import MissingPackageError
@@ -24,6 +24,7 @@ __all__ = [
     "Branch",
     "ConfigurationError",
     "Database",
+    "FileImportSummary",
     "FrameError",
     "ImportSummary",
     "MergeConflictError",

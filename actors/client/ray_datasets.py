@@ -21,7 +21,7 @@ import weakref
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from rayft.actors.client.batch_writer import row_batches
+from rayft.actors.client.bulk.batch_writer import row_batches
 from rayft.actors.client.query_runner import Options, QueryRunner, Session
 from rayft.actors.data_frames.extras import needed
 from rayft.actors.data_frames.frame import Frame

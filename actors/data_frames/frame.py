@@ -40,7 +40,7 @@ _PLAIN: Final = frozenset({bool, int, float, str, bytes, type(None)})
 
 
 class FrameError(RayftError, ValueError):
-    """A frame or a NetworkX graph cannot be imported. The message says what was written."""
+    """A frame, a file or a NetworkX graph cannot be imported. The message says what was written."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.bolt import status as codes
 
-__all__ = ["Cluster", "Database", "ImportStopped"]
+__all__ = ["Cluster", "Database", "ImportStopped", "ScriptDatabase"]
 
 # Without an answer for so long, an import stops. It can be started again.
 PATIENCE_SECONDS: Final = 120.0
@@ -28,6 +28,14 @@ class Database(Protocol):
     """The interface through which an import runs statements; ``Cluster`` implements it."""
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]: ...
+
+
+class ScriptDatabase(Database, Protocol):
+    """What Cypher scripts need besides. ``Cluster`` describes the methods."""
+
+    def run_once(self, text: str) -> None: ...
+
+    def transact(self, name: str, work: Callable[[Any], None]) -> None: ...
 
 
 class Cluster:

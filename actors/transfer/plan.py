@@ -14,20 +14,29 @@ from typing import Final
 import msgspec
 from neo4j.exceptions import Neo4jError
 
-from rayft.actors.transfer.cluster import Cluster, Database, ImportStopped
+from rayft.actors.transfer.cluster import Database, ImportStopped, ScriptDatabase
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.entity_batches import Source
 from rayft.actors.transfer.existing import has_first_nodes
 from rayft.actors.transfer.files import Files, name_of
 from rayft.actors.transfer.importer import Importer, Report
 from rayft.actors.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.transfer.mapping.mapping_file import MappingFile
 from rayft.actors.transfer.mapping.options import Choice, Options
 from rayft.actors.transfer.mapping.proposal import Proposal, propose
 from rayft.actors.transfer.script_runner import ScriptRunner, check_script
 from rayft.actors.transfer.table_import import constrain_keys, sources_of
 from rayft.actors.transfer.unfinished import unfinished
 
-__all__ = ["SKIPPED_MAX", "Plan", "carried_out", "goes_on", "import_rows", "propose_for"]
+__all__ = [
+    "SKIPPED_MAX",
+    "Plan",
+    "carried_out",
+    "goes_on",
+    "import_rows",
+    "propose_for",
+    "saved_proposal",
+]
 
 SKIPPED_MAX: Final = 1000  # rows that an import may leave out, unless its user says otherwise
 # Of a script, before the first write. Longer ones are dumps, whose parsing would double their time.
@@ -39,6 +48,15 @@ ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
 
 def propose_for(files: Files, options: Options, database: Database | None) -> Proposal:
     return propose(files.tables, options, database, has_graph_files=bool(files.graphs))
+
+
+def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
+    """The mappings that a file gives to the tables, with a note on each table that it lacks."""
+    tables = [named.table for named in files.tables]
+    proposal = Proposal(saved.mappings(tables))
+    used = [table for table, _ in proposal.tables]
+    proposal.notes = [f"{t.origin} is not in the mapping" for t in tables if t not in used]
+    return proposal
 
 
 @dataclass(frozen=True)
@@ -54,12 +72,23 @@ class Plan:
     offers: list[Choice]  # further graphs that flags would make of the tables
 
     @classmethod
-    def of(cls, files: Files, proposal: Proposal, options: Options, *, append: bool) -> Plan:
+    def of(
+        cls,
+        files: Files,
+        proposal: Proposal,
+        options: Options,
+        *,
+        append: bool,
+        spelling: Callable[[Choice], str] = str,
+    ) -> Plan:
         """Raises ``FileProblem`` if the proposal has questions, with the flag for each answer."""
         if proposal.questions:
             lines = ["nothing was imported, because the files leave this open:"]
             for question in proposal.questions:
-                lines += [question.text, *(f"  {c.meaning}: add {c}" for c in question.choices)]
+                lines += [
+                    question.text,
+                    *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices),
+                ]
             raise FileProblem("\n".join(lines))
         mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
         notes = [*files.notes, *proposal.notes]
@@ -96,7 +125,7 @@ class Plan:
 
 @contextmanager
 def carried_out(
-    cluster: Cluster,
+    cluster: ScriptDatabase,
     plan: Plan,
     show_progress: ShowProgress,
     *,
@@ -140,7 +169,7 @@ def carried_out(
             run.forget()
 
 
-def goes_on(cluster: Cluster, names: Sequence[str]) -> bool:
+def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
     """Whether these imports were cut off. Raises ``FileProblem`` if another one was."""
     cut_off = unfinished(cluster)
     if others := [files for name, files in cut_off.items() if name not in names]:

@@ -23,7 +23,7 @@ from neo4j.exceptions import Neo4jError
 from rayft.actors.databases.directory import FIRST
 from rayft.actors.statements.classification import TransactionUse, transaction_use
 from rayft.actors.statements.use_clauses import without_use
-from rayft.actors.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.transfer.cluster import ImportStopped, ScriptDatabase
 from rayft.actors.transfer.entities import FileProblem
 from rayft.actors.transfer.text_files import TextFile
 from rayft.actors.transfer.unfinished import forget
@@ -90,7 +90,7 @@ def _check_command(path: Path, statement: ScriptStatement) -> None:
 class ScriptRunner:
     """Runs one Cypher script, and records its progress in the graph."""
 
-    def __init__(self, cluster: Cluster, path: Path, encoding: str = "") -> None:
+    def __init__(self, cluster: ScriptDatabase, path: Path, encoding: str = "") -> None:
         self._cluster = cluster
         self._file = TextFile(path, encoding)
         self.path = path

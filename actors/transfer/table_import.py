@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 from uuid import uuid4
 
@@ -46,12 +46,14 @@ def import_tables(
     *,
     append: bool = False,
     existing: Existing | None = None,
+    progress: Callable[[int], None] = lambda rows: None,
 ) -> Report:
     """Import tables in one run, which cannot be resumed. If it stops, its rows so far stay.
 
     Args:
         append: rows without a key are new, also if the graph has their like.
         existing: has looked up nodes for these tables before, and remembers them.
+        progress: is told the number of rows of each batch that is done.
 
     Raises:
         FileProblem: a mapping does not fit its table or the graph; no row was written.
@@ -60,7 +62,9 @@ def import_tables(
     mapped = [MappedTable(table, mapping, append=append) for table, mapping in tables]
     constrain_keys(database, mapped)
     names = ", ".join(table.origin for table, _ in tables)[:200]
-    importer = Importer(database, uuid4().hex, names, skipped_max=0, existing=existing)
+    importer = Importer(
+        database, uuid4().hex, names, skipped_max=0, existing=existing, progress=progress
+    )
     try:
         return importer.run(sources_of(mapped))
     except (ImportStopped, FileProblem) as error:

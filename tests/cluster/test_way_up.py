@@ -19,7 +19,8 @@ def test_an_opened_directory_becomes_a_cluster_that_survives_its_leader() -> Non
         players = "".join(f"{i},Player {i},{i % 2 + 1}\n" for i in range(1, 20_001))
         (folder / "players.csv").write_text(f"id,name,team_id\n{players}")
         with rayft.open(place.data, database="neo4j") as db:
-            db.query("UNWIND range(1, 200000) AS i CREATE (:P {i: i})")
+            done = db.import_files(folder)
+            assert (done.nodes_created, done.relationships_created) == (20_002, 20_000)
             digest = db.backup(file).digest
 
         cluster = Cluster(place, "--servers=3")

@@ -26,8 +26,8 @@ from both_kinds import KINDS, new_handle, started
 
 import rayft
 from rayft import ImportSummary
-from rayft.actors.client import batch_writer
 from rayft.actors.client.bolt_connection import BoltConnection, ConnectionLost
+from rayft.actors.client.bulk import batch_writer
 from rayft.actors.transfer.tables import frame_tables
 
 

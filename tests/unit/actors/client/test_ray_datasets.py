@@ -120,7 +120,8 @@ def test_what_cannot_be_read_in_parts(
 def test_a_write_task_that_runs_again_doubles_nothing(
     db: rayft.Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from rayft.actors.client import batch_writer, ray_datasets
+    from rayft.actors.client import ray_datasets
+    from rayft.actors.client.bulk import batch_writer
 
     monkeypatch.setattr(batch_writer, "BATCH_ROWS_MAX", 10)
     blocks = [pa.table({"x": range(start, start + 25)}) for start in (0, 25)]

@@ -14,8 +14,9 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.client.batch_writer import BatchWriter, Refusal
-from rayft.actors.client.import_summary import ImportSummary
+from rayft.actors.client.bulk.batch_writer import BatchWriter, Refusal
+from rayft.actors.client.bulk.import_summary import ImportSummary
+from rayft.actors.client.bulk.progress import notebook_progress
 from rayft.actors.client.query_runner import QueryRunner
 from rayft.actors.data_frames.frame import Frame, FrameError
 from rayft.actors.data_frames.networkx_tables import Elements, edge_tables, node_tables
@@ -53,6 +54,8 @@ def import_nodes(
     frame = _KeyedFrame(source)
     labels = (label,) if isinstance(label, str) else tuple(label)
     _check_names("label", labels)
+    if frame.is_blank:
+        return ImportSummary()
     columns = frame.keys(key)
     frame.refuse_gaps(columns, "Drop these rows first")
     frame.refuse_repeats(columns)
@@ -75,6 +78,8 @@ def import_relationships(
         raise _refused(f"missing_nodes is 'raise', 'create' or 'skip', not {missing_nodes!r}")
     _check_names("type", [kind])
     frame = _KeyedFrame(source)
+    if frame.is_blank:
+        return ImportSummary()
     columns = frame.keys(key)
     frame.refuse_gaps(columns, "Drop these rows first")
     with _database(runner) as database:
@@ -86,7 +91,10 @@ def import_relationships(
         typed = frame.columns(unstored=(*start.columns, *end.columns))
         mapping = TableMapping(type=kind, key=columns, start=start, end=end, columns=typed)
         table = frame.table(None if kept.all() else kept)
-        report = import_tables(database, [(table, mapping)], append=append, existing=existing)
+        with notebook_progress(table.row_count) as progress:
+            report = import_tables(
+                database, [(table, mapping)], append=append, existing=existing, progress=progress
+            )
     count = int(np.count_nonzero(kept))  # the pipeline also counts the ends that it has found
     created = report.relationships
     return ImportSummary(report.nodes, created, count - created, frame.row_count - count)
@@ -131,6 +139,7 @@ class _KeyedFrame:
         self._keys: dict[str, list[Any]] = {}
         self._types: dict[str, str] = {}
         self.row_count = self._frame.row_count
+        self.is_blank = not (self.row_count or self._frame.readers)  # an empty list names no key
 
     def keys(self, given: Any) -> tuple[str, ...]:
         """Read the key columns that an argument names, and return their names."""
@@ -300,7 +309,8 @@ def _database(runner: QueryRunner) -> Iterator[Database]:
 
 
 def _import(database: Database, tables: Mapped, append: bool) -> ImportSummary:
-    report = import_tables(database, tables, append=append)
+    with notebook_progress(sum(table.row_count for table, _ in tables)) as progress:
+        report = import_tables(database, tables, append=append, progress=progress)
     return ImportSummary(report.nodes, report.relationships, report.existing)
 
 

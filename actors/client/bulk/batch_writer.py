@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final, TypeVar
 
 from neo4j.exceptions import Neo4jError
 
+from rayft.actors.client.bulk.progress import notebook_progress
 from rayft.actors.client.errors import QueryError
+from rayft.actors.client.handle_result import Result
 from rayft.actors.client.interruption import WORK
 from rayft.actors.client.parameters import ParameterError, packed
 from rayft.actors.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.client.transaction import Transaction
 from rayft.actors.data_frames.frame import Frame
 from rayft.actors.errors import RayftError
 from rayft.bolt.versions import PROTOCOLS
@@ -26,6 +30,8 @@ BATCH_BYTES_MAX: Final = 2 * 2**20
 _SAMPLE_ROWS: Final = 16  # that stand for the size of a batch's rows
 _EACH_ROW: Final = "UNWIND $rayft_rows AS row\n"
 
+T = TypeVar("T")
+
 
 class Refusal(Neo4jError):
     """A ``QueryError`` as the import pipeline expects it, which otherwise uses Neo4j's driver."""
@@ -35,6 +41,9 @@ class Refusal(Neo4jError):
     def __init__(self, error: QueryError) -> None:
         Exception.__init__(self, error.message)
         self.error, self.code, self.message = error, error.code, error.message
+
+    def is_retryable(self) -> bool:
+        return self.error.retryable
 
 
 class BatchWriter:
@@ -54,20 +63,67 @@ class BatchWriter:
 
         Raises ``Refusal`` and ``NotReachable``.
         """
+        options = Options(transaction_id=name or None)
+        self._begin(is_batch=bool(name))
+        return _repeated(
+            lambda: [row.values() for row in self._runner.run(text, parameters, options)]
+        )
+
+    def run_once(self, text: str) -> None:
+        """Run a statement that commits as it goes, and so is never sent again."""
+        self._begin(is_batch=True)
+        with _as_refusal():
+            self._runner.run(text, {}, Options()).consume()
+
+    def transact(self, name: str, work: Callable[[Any], None]) -> None:
+        """Run ``work`` in a transaction that takes effect once."""
+
+        def attempt() -> None:
+            with Transaction._made(self._runner, Options(transaction_id=name)) as transaction:
+                work(_ScriptTransaction(transaction))
+
+        self._begin(is_batch=True)
+        _repeated(attempt)
+
+    def _begin(self, *, is_batch: bool) -> None:
         if self._work is not None:
             self._work.may_have_written = True
-            if name and self._work.given_up:
+            if is_batch and self._work.given_up:
                 raise RayftError("the coroutine was cancelled; earlier batches stay")
-        pauses = retry_pauses(time.monotonic() + PATIENCE_SECONDS)
-        while True:
-            try:
-                result = self._runner.run(text, parameters, Options(transaction_id=name or None))
-                return [record.values() for record in result]
-            except QueryError as error:
-                may_pass = error.retryable or error.outcome == "unknown"
-                if not may_pass or (pause := next(pauses, None)) is None:
-                    raise Refusal(error) from None
-            time.sleep(pause)
+
+
+class _ScriptTransaction:
+    """A transaction whose statements run to their end, and fail with ``Refusal``."""
+
+    def __init__(self, transaction: Transaction) -> None:
+        self._transaction = transaction
+
+    def run(self, text: str, parameters: Mapping[str, Any] | None = None) -> Result:
+        with _as_refusal():
+            result = self._transaction.query(text, parameters)
+            result.consume()
+            return result
+
+
+@contextmanager
+def _as_refusal() -> Iterator[None]:
+    try:
+        yield
+    except QueryError as error:
+        raise Refusal(error) from None
+
+
+def _repeated(attempt: Callable[[], T]) -> T:
+    pauses = retry_pauses(time.monotonic() + PATIENCE_SECONDS)
+    while True:
+        try:
+            with _as_refusal():
+                return attempt()
+        except Refusal as refusal:
+            may_pass = refusal.error.retryable or refusal.error.outcome == "unknown"
+            if not may_pass or (pause := next(pauses, None)) is None:
+                raise
+        time.sleep(pause)
 
 
 def write_frame(
@@ -76,13 +132,15 @@ def write_frame(
     """Run a statement for a frame's rows. An error gets a note on how many were written."""
     writer, done = BatchWriter(runner), 0
     try:
-        for rows in row_batches(frame):
-            try:
-                values = {**parameters, "rayft_rows": rows}
-                writer.run(_EACH_ROW + statement, values, runner.new_name())
-            except Refusal as refusal:
-                raise refusal.error from None
-            done += len(rows)
+        with notebook_progress(frame.row_count) as progress:
+            for rows in row_batches(frame):
+                try:
+                    values = {**parameters, "rayft_rows": rows}
+                    writer.run(_EACH_ROW + statement, values, runner.new_name())
+                except Refusal as refusal:
+                    raise refusal.error from None
+                done += len(rows)
+                progress(len(rows))
     except BaseException as error:
         error.add_note(f"The first {done:,} of {frame.row_count:,} rows were written before that.")
         raise

@@ -1,0 +1,39 @@
+"""What the handle's imports return. It stands alone, so that ``import rayft`` loads no pipeline."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from html import escape
+
+__all__ = ["FileImportSummary", "ImportSummary"]
+
+
+@dataclass(frozen=True, slots=True)
+class ImportSummary:
+    """What an import from Python has done.
+
+    ``matched`` counts the nodes and relationships that the graph had already; those that were found
+    by a key have the new values now. ``rows_skipped`` counts rows that lacked one of their nodes.
+    """
+
+    nodes_created: int = 0
+    relationships_created: int = 0
+    matched: int = 0
+    rows_skipped: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class FileImportSummary(ImportSummary):
+    """An ``ImportSummary`` of files. ``rows_skipped`` counts all rows that were left out.
+
+    ``report`` says what each table has become, what was guessed, and which rows were left out.
+    Printing the summary shows it, and so does a notebook.
+    """
+
+    report: str = field(default="", repr=False)
+
+    def __str__(self) -> str:
+        return self.report
+
+    def _repr_html_(self) -> str:
+        return f"<pre>{escape(self.report)}</pre>"
