@@ -15,7 +15,7 @@ from rayft.actors.past.journal import Mark, journal_in, records, write_sets_of
 from rayft.actors.past.past import Past
 from rayft.actors.storage.roots import StoredRoot, opened
 from rayft.bolt import status as codes
-from rayft.graph.branches.sharing import borrowed_index
+from rayft.graph.branches.sharing import index_from
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 
@@ -57,7 +57,7 @@ class Recipe:
     def build(self, check: Callable[[], None] = lambda: None) -> State:
         """Replay the journal up to the position. ``check`` is called often, and may raise."""
         # Search indexes are not stored. Building them for each state could take minutes.
-        root = opened(self.root, partial(borrowed_index, self.present)).fork()
+        root = opened(self.root, partial(index_from, self.present)).fork()
         root.database = self.present.database
         start, end = self.start, self.end
         for mark, record in records(journal_in(self.journal)):

@@ -67,7 +67,7 @@ from rayft.actors.state_machine.restore_parts import RestoreParts
 from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.roots import Roots, opened
 from rayft.actors.storage.snapshots import FORMATS, SnapshotMeta
-from rayft.graph.branches.sharing import borrowed_index, unfilled_index
+from rayft.graph.branches.sharing import index_from, unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
 from rayft.graph.storage.store import Root
@@ -331,7 +331,7 @@ class Replica:
             if (database := self.databases.get(number)) is None:
                 continue
             with self._unless_damaged(database):
-                lend = unfilled_index if number < 0 else partial(borrowed_index, parent.head)
+                lend = unfilled_index if number < 0 else partial(index_from, parent.head)
                 database.reset(database.record, self.restore_parts.branch(top, lend))
                 parent.note_branch_ids(database.view())
         if parent.ids is not None:  # the leader has held all writes for this entry

@@ -18,7 +18,7 @@ from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.parts import Unopened
 
-__all__ = ["borrowed_index", "own_bytes", "unfilled_index"]
+__all__ = ["borrowed_index", "index_from", "own_bytes", "unfilled_index"]
 
 T = TypeVar("T")
 
@@ -46,6 +46,14 @@ def borrowed_index(index: Index, lender: Root, root: Root) -> Index | None:
     for page in pages(ids):
         index.add(root.entry_keys(index, page), page.tolist())
     return index
+
+
+def index_from(lender: Root, root: Root, info: IndexInfo) -> Index | None:
+    """Borrow for ``root`` the index ``info`` of a related root, if that has it and can lend it."""
+    index = lender.schema.indexes.get(info.name)
+    if index is None or index.info != info or index.failure is not None:
+        return None
+    return borrowed_index(index, lender, root)
 
 
 def unfilled_index(root: Root, info: IndexInfo) -> Index:

@@ -42,7 +42,7 @@ def test_health(gateway: GatewayProcess) -> None:
     [
         ({"method": "HEAD"}, 405),
         ({"headers": {"Host": "a b"}}, 400),
-        ({"headers": {"X": "x" * 9_000}}, 431),
+        ({"headers": {"X": "x" * 33_000}}, 431),
     ],
 )
 def test_other_requests(gateway: GatewayProcess, options: dict[str, Any], status: int) -> None:

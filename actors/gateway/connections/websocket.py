@@ -26,6 +26,7 @@ from websockets.server import ServerProtocol
 
 from rayft.actors import limits
 from rayft.actors.gateway.connections.pages import Pages, header_of
+from rayft.bolt.limits import UNAUTHENTICATED
 
 __all__ = ["WebSocket", "may_connect"]
 
@@ -40,7 +41,7 @@ _NOT_HTTP = (
 
 # The library reads no header of more than 8 KiB, which a token for /metrics may have. It has no
 # such setting for one connection.
-http11.MAX_LINE_LENGTH = max(http11.MAX_LINE_LENGTH, limits.HTTP_REQUEST_BYTES_MAX)
+http11.MAX_LINE_LENGTH = max(http11.MAX_LINE_LENGTH, UNAUTHENTICATED.message_bytes_max)
 
 _log = logging.getLogger("websockets.server")
 _log.setLevel(logging.ERROR)  # it would tell of every connection

@@ -89,8 +89,8 @@ def test_small_writes_reach_the_limit_and_a_deletion_makes_room(bench: Branches)
 
 def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:
     bench = Branches()
-    bench.change(c.AlterDatabase("one", past_seconds=10**6))
     bench.do("one", WORDS, texts(2_500, "old", 1))
+    bench.change(c.AlterDatabase("one", past_seconds=10**6))
     moment = bookmark_of(len(bench.log))
     bench.do("one", "MATCH (n) DELETE n")
     for name in "abc":
@@ -107,3 +107,4 @@ def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:
     (index,) = indexes
     shown, _ = unpack(bench.answer(bench.request(requests.ShowBranches)).body, 0, RESULTS)
     assert shown["bytes"] == [index.memory_bytes // 3] * 3
+    assert values(bench.query(f"one@{moment}", search)) == ["x oldy7"]
