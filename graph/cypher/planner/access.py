@@ -71,7 +71,8 @@ def best_access(
     ]
     if not paths:
         paths.append(_all_nodes(variable, statistics))
-    return min(paths, key=lambda path: path.rows)
+    # A label without nodes is no reason to scan it: the statement itself may fill it.
+    return min(paths, key=lambda path: path.rows if path.seek else max(path.rows, 1.0))
 
 
 def relationship_access(

@@ -230,3 +230,10 @@ def test_merge_does_not_walk_or_count_the_relationships_of_a_hub(rows: int) -> N
     text = _planned(graph, _ROWS + "MERGE (o)<-[:K]-(n:N {id: i + 1}) RETURN count(n)")
     with _at_most("degree", calls=0), _at_most("expand", calls=0):
         assert graph.value(text, rows=rows) == rows
+
+
+def test_merge_uses_the_index_of_a_label_that_it_fills() -> None:
+    graph = Graph("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
+    graph.engine = _ENGINE
+    with _at_most("apply", calls=20):
+        graph.run("FOREACH (i IN range(1, 2000) | MERGE (:N {id: i}) MERGE (:N {id: -i}))")
