@@ -24,6 +24,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.index_reads import RestrictedIndexReads
 from rayft.graph.restricted.reads import Types
+from rayft.graph.restricted.rules import ReadRules
 from rayft.graph.restricted.visibility import Test
 from rayft.graph.restricted.writes import CheckedWrites
 from rayft.graph.storage.adjacency import Incident
@@ -31,7 +32,7 @@ from rayft.graph.storage.single.overlay import NeedsRootError
 from rayft.graph.storage.single.reads import Connector, Expander
 from rayft.graph.storage.store import Root
 
-__all__ = ["SHARED", "RestrictedRoot", "restricted", "stored_root"]
+__all__ = ["SHARED", "RestrictedRoot", "restricted", "rules_by_names", "stored_root"]
 
 # What a view takes from its root unchanged. None of it says anything about an entity.
 SHARED = (
@@ -202,3 +203,10 @@ def restricted(root: Root, restrictions: Restrictions | None, *, writes: bool) -
 def stored_root(root: Root) -> Root:
     """The root behind a view, with everything in it. Nothing read from it may reach the user."""
     return root._root if isinstance(root, CheckedWrites) else root
+
+
+def rules_by_names(root: object) -> ReadRules | None:
+    """The rules of a view, if present labels, types and keys alone decide what it shows."""
+    if isinstance(root, RestrictedRoot) and root._visible.follows_names and not root.dangling:
+        return root._visible.rules
+    return None

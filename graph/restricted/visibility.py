@@ -74,6 +74,11 @@ class Visibility:
         """Whether the nodes' present labels alone say which of them are visible."""
         return self._first_labels is None and (True, None) not in self._own
 
+    @property
+    def follows_names(self) -> bool:
+        """Like ``follows_labels``, and for relationships and properties, too."""
+        return self._first_labels is None and not self._own
+
     def keep_labels(self) -> None:
         """Go on judging by the present labels. Call it before the root's labels change."""
         if self._first_labels is None:

@@ -2,14 +2,15 @@
 
 Browsers and tools that write queries by themselves ask for it
 (``procedures/schema_procedures.py``). A survey adds up the counters that the chunks of nodes and
-relationships keep (``chunk_counts.py``).
+relationships keep (``chunk_counts.py``). Privileges go by labels, types and keys,
+as these counters do. So a restricted user gets those of them that the privileges allow.
 """
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any
 
@@ -18,6 +19,8 @@ import numpy as np
 from rayft.graph.cypher.procedures.chunk_counts import ChunkCounts, node_counts, relationship_counts
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.restricted.reads import pages
+from rayft.graph.restricted.rules import ReadRules
+from rayft.graph.restricted.view import rules_by_names, stored_root
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.property_types import type_of
 from rayft.graph.storage.store import Root
@@ -55,12 +58,19 @@ def survey(root: Root, budget: Budget, *, properties: bool = True) -> Survey:
         LimitError: the time is up.
     """
     budget.check()
-    if root.restrictions is None:
-        names = root.key_names.names if properties else ()
-        of_nodes = node_counts(root, budget)
-        nodes = _added(of_nodes.values(), root.node_columns, names, budget)
-        chunks = relationship_counts(root, of_nodes, budget)
-        joined = _added(chunks, root.relationship_columns, names, budget)
+    rules = rules_by_names(root)
+    if root.restrictions is None or rules is not None:
+        whole = stored_root(root)
+        names = whole.key_names.names if properties else ()
+        of_nodes = node_counts(whole, budget)
+        nodes = _added(of_nodes.values(), whole.node_columns, names, budget)
+        chunks = relationship_counts(whole, of_nodes, budget)
+        joined = _added(chunks, whole.relationship_columns, names, budget)
+        if rules is not None:
+            nodes, joined = (
+                _allowed(nodes, rules, of_nodes=True),
+                _allowed(joined, rules, of_nodes=False),
+            )
     else:
         nodes = _scanned(root, budget, of_nodes=True, properties=properties)
         joined = _scanned(root, budget, of_nodes=False, properties=properties)
@@ -96,8 +106,23 @@ def _added(
     return found
 
 
+def _allowed(groups: dict[Any, Group], rules: ReadRules, *, of_nodes: bool) -> dict[Any, Group]:
+    """The groups that a user may see, with the properties that the user may read."""
+    found = {}
+    for name, group in groups.items():
+        own, nodes = (name, (name,)) if of_nodes else (name[:1], name[1:])
+        if all(map(rules.nodes.allows, nodes)) and (of_nodes or rules.relationships.allows(own)):
+            readable = {
+                key: types
+                for key, types in group.properties.items()
+                if (rule := rules.key(key, of_nodes)) is None or rule.allows(own)
+            }
+            found[name] = replace(group, properties=readable)
+    return found
+
+
 def _scanned(root: Root, budget: Budget, *, of_nodes: bool, properties: bool) -> dict[Any, Group]:
-    """Like ``_added``, by a scan of a restricted view: the chunks count hidden entities, too."""
+    """Like ``_added``, by a scan of a view that shows its transaction's own writes."""
     found: dict[Any, Group] = {}
     read = root.node_property if of_nodes else root.relationship_property
     for ids in pages(partial(root.scan_nodes if of_nodes else root.scan_relationships, None)):

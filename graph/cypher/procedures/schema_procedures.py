@@ -154,7 +154,10 @@ def _meta(call: Call, arguments: Row) -> list[Chunk]:
     root = call.root
     found = survey(root, call.budget)
     rows: list[Row] = []
-    labels = {label: Group((label,)) for label in root.labels()}
+    used = {label for group in found.nodes if group.count for label in group.labels}
+    labels = {
+        label: Group((label,)) for label in sorted(used, key=root.label_names.ids.__getitem__)
+    }
     for group in found.nodes:
         for label in group.labels:
             for key, types in group.properties.items():

@@ -12,6 +12,9 @@ from engine_support import Graph
 from rayft.graph.cypher.procedures import chunk_counts
 from rayft.graph.cypher.procedures.graph_schema import Group, survey
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.privileges import privileges, restrictions_of
+from rayft.graph.restricted.view import restricted
+from rayft.graph.storage.store import Root
 
 # Two chunks of nodes and of relationships, of which few are left.
 SPARSE = (
@@ -88,3 +91,31 @@ def test_only_written_chunks_are_counted_again(monkeypatch: Any, write: str, chu
     monkeypatch.setattr(chunk_counts, "_counted", lambda *a: counted.append(a) or count(*a))
     graph.run("CALL db.schema.visualization()")
     assert len(counted) == chunks
+
+
+_ALL = privileges("ALL")
+
+
+@pytest.mark.parametrize(
+    "given",
+    [
+        _ALL | privileges("READ", labels=["Unrelated"], keys=["x"], denied=True),
+        _ALL | privileges("TRAVERSE", labels=["C"], types=[], denied=True),
+        _ALL | privileges("TRAVERSE", labels=[], types=["S"], denied=True),
+        _ALL | privileges("READ", labels=["C"], types=["R"], keys=["i", "w"], denied=True),
+        privileges("WRITE") | privileges("MATCH", labels=["A"], keys=["x"]),
+    ],
+)
+def test_a_restricted_user_gets_the_allowed_counters(monkeypatch: Any, given: Any) -> None:
+    graph = Graph(*SPARSE)
+    for number, write in enumerate(WRITES * 2):
+        graph.run(write, r=7 * number + 1)
+    graph.root = restricted(graph.root, restrictions_of(given), writes=True)
+    expected = queried(graph)
+    with monkeypatch.context() as patch:
+        patch.setattr(Root, "scan_nodes", None)
+        patch.setattr(Root, "scan_relationships", None)
+        assert graph.run("CALL apoc.meta.data()")
+        assert surveyed(graph) == expected
+    graph.run("MATCH (n:A) REMOVE n:C CREATE (:C {i: 1})-[:S {w: 1}]->(n)")
+    assert surveyed(graph) == queried(graph)
