@@ -28,6 +28,8 @@ from rayft.graph.cypher.runtime.evaluation import (
 from rayft.graph.cypher.runtime.references import boxed, objects, plain_texts, tighten
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.temporal.vector_arithmetic import moved
+from rayft.graph.values.temporal.vector_fields import cell_operands
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = [
@@ -115,6 +117,9 @@ def _calculated(
     if length > _SMALL_ROWS:
         is_numeric = left.kind in _NUMERIC and right.kind in _NUMERIC
         vector = (_typed if is_numeric else _joined)(operator, left, right, length)
+        if vector is None and operator in ("+", "-") and (cells := cell_operands(left, right)):
+            sign = 1 if operator == "+" else -1
+            vector = moved(cells[0], cells[1], sign, SCALAR_OPERATORS[operator])
         if vector is not None:
             return vector
     scalar = SCALAR_OPERATORS[operator]

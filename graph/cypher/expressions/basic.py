@@ -29,6 +29,8 @@ from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.temporal import values
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.temporal.vector_fields import component_vector
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [
@@ -202,6 +204,8 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
         if context.check_deleted and has_nulls(found):
             check_alive(subject, found.null_mask(), context)
         return found
+    if isinstance(subject, TemporalVector) and (part := component_vector(subject, key)) is not None:
+        return part
     values = boxed(subject)
     # A column of maps, as UNWIND of a list of maps makes, is read without a loop in Python.
     with suppress(TypeError):
@@ -218,6 +222,8 @@ def has_nulls(vector: Vector) -> bool:
         return vector.valid is not None and not vector.valid.all()
     if vector.kind is Kind.STRING:
         return None in vector.data.tolist()
+    if type(vector) is not Vector:  # it has not made its objects yet
+        return bool(vector.null_mask().any())
     return any(value is None for value in vector.data.tolist())
 
 

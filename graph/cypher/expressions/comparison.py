@@ -26,6 +26,8 @@ from rayft.graph.cypher.runtime.evaluation import (
 )
 from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.runtime.semantics import UNORDERED, compare, equals
+from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
+from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = [
@@ -124,6 +126,9 @@ def compare_vectors(
             return _strings(operator, left, right, length)
         if a_kind is not Kind.OBJECT and (a_kind not in _IDENTITIES or operator in ("=", "<>")):
             return _numpy(operator, left, right, length)
+        cells = cell_operands(left, right)
+        if cells and cells[0].type is cells[1].type is not TemporalType.DURATION:
+            return _moments(operator, *cells)
     elif (a_kind is Kind.INT and b_kind is Kind.FLOAT) or (
         a_kind is Kind.FLOAT and b_kind is Kind.INT
     ):
@@ -141,6 +146,14 @@ def _numpy(operator: str, left: Vector, right: Vector, length: int) -> Vector:
     if len(data) != length:
         data = np.repeat(data, length)
     return Vector(Kind.BOOL, data, both_valid(left, right, length))
+
+
+def _moments(operator: str, left: TemporalVector, right: TemporalVector) -> Vector:
+    order = np.zeros(len(left), dtype=np.int64)
+    for a, b in zip(order_keys(left, [right]), order_keys(right, [left]), strict=True):
+        order = np.where(order == 0, a - b, order)
+    nulls = left.null_mask() | right.null_mask()
+    return Vector(Kind.BOOL, _PYTHON[operator](order, 0), ~nulls if nulls.any() else None)
 
 
 def not_null(left: Vector, right: Vector, length: int) -> BoolArray | None:

@@ -43,6 +43,7 @@ from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.gds.names import PROJECT
 from rayft.graph.storage.sorting import sorted_in_pieces
+from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "make_aggregate"]
@@ -135,6 +136,11 @@ class ExtremeAggregate(Aggregate):
         groups, vector = present(groups, arguments[0])
         if not len(groups):
             return
+        if cells := cell_operands(vector):  # only the best of each group becomes an object
+            keys = [~key if self.greatest else key for key in order_keys(cells[0])]
+            order = np.lexsort([*keys[::-1], groups])
+            rows = order[np.diff(groups[order], prepend=-1) != 0]
+            groups, vector = groups[rows], vector.take(rows)
         if state.kind is None:
             typed = vector.kind in (Kind.INT, Kind.FLOAT)
             state.kind = vector.kind if typed else Kind.OBJECT

@@ -7,12 +7,14 @@ argument is null, and need two lists of one length. A vector counts as the list 
 
 from __future__ import annotations
 
-import math
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
+import numpy as np
+
 from rayft.graph.cypher.functions.definition import Family, argument_error, expect_list, wrong_type
+from rayft.graph.cypher.functions.vectors import FloatArray, by_matrices, cosines
 from rayft.graph.values.number_vectors import NumberVector
 
 __all__ = ["FAMILY"]
@@ -66,15 +68,31 @@ def _vectors(name: str, *values: Any) -> list[list[float]]:
     return [first, second]
 
 
-def _cosine_of(first: list[float], second: list[float]) -> float:
-    """The cosine, or NaN if a vector is all zeros or not finite."""
-    one, other = math.hypot(*first), math.hypot(*second)
-    if not (0 < one < math.inf and 0 < other < math.inf):
-        return math.nan
-    return max(
-        -1.0,
-        min(1.0, math.fsum([a / one * (b / other) for a, b in zip(first, second, strict=True)])),
-    )
+def _scale(rows: FloatArray) -> FloatArray:
+    """For each row a power of two, divided by which its squares neither overflow nor vanish."""
+    scale: FloatArray = np.ldexp(0.5, np.frexp(np.abs(rows).max(axis=-1, keepdims=True))[1])
+    return scale
+
+
+def _cosines(a: FloatArray, b: FloatArray) -> FloatArray:
+    """The cosine of each row, or NaN if a vector is all zeros or not finite."""
+    return cosines(a / _scale(a), b / _scale(b))
+
+
+def _distances(a: FloatArray, b: FloatArray) -> FloatArray:
+    difference = a - b
+    scale = _scale(difference)
+    found: FloatArray = np.sqrt(((difference / scale) ** 2).sum(axis=-1)) * scale[..., 0]
+    return found
+
+
+def _nearness(a: FloatArray, b: FloatArray) -> FloatArray:
+    return 1 / (1 + _distances(a, b))
+
+
+def _one(measure: Callable[..., FloatArray], vectors: list[list[float]]) -> float:
+    with np.errstate(all="ignore"):
+        return float(measure(*map(np.array, vectors)))
 
 
 @FAMILY.add("gds.similarity.jaccard", 2, nulls=True)
@@ -96,10 +114,10 @@ def overlap(a: Any, b: Any) -> float:
     return len(first & second) / max(min(first.total(), second.total()), 1)
 
 
-@FAMILY.add("gds.similarity.cosine", 2)
+@FAMILY.add("gds.similarity.cosine", 2, vector=by_matrices(_cosines))
 def cosine(a: Any, b: Any) -> float:
     """The cosine of the angle; NaN if a list is all zeros."""
-    return _cosine_of(*_vectors("cosine", a, b))
+    return _one(_cosines, _vectors("cosine", a, b))
 
 
 @FAMILY.add("gds.similarity.pearson", 2)
@@ -110,16 +128,16 @@ def pearson(a: Any, b: Any) -> float:
         return 0.0
     means = [sum(vector) / len(vector) for vector in vectors]
     centred = [[item - mean for item in each] for each, mean in zip(vectors, means, strict=True)]
-    return _cosine_of(*centred)
+    return _one(_cosines, centred)
 
 
-@FAMILY.add("gds.similarity.euclideanDistance", 2)
+@FAMILY.add("gds.similarity.euclideanDistance", 2, vector=by_matrices(_distances))
 def euclidean_distance(a: Any, b: Any) -> float:
     """The root of the sum of the squared differences."""
-    return math.dist(*_vectors("euclideanDistance", a, b))
+    return _one(_distances, _vectors("euclideanDistance", a, b))
 
 
-@FAMILY.add("gds.similarity.euclidean", 2)
+@FAMILY.add("gds.similarity.euclidean", 2, vector=by_matrices(_nearness))
 def euclidean(a: Any, b: Any) -> float:
     """1 / (1 + distance). ``vector.similarity.euclidean`` squares the distance; this does not."""
-    return 1 / (1 + math.dist(*_vectors("euclidean", a, b)))
+    return _one(_nearness, _vectors("euclidean", a, b))

@@ -9,7 +9,8 @@ default time zone is UTC.
 from __future__ import annotations
 
 import datetime as native
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from neo4j.time import Date, DateTime, Time
@@ -17,6 +18,7 @@ from neo4j.time import Date, DateTime, Time
 from rayft.graph.cypher.functions import temporal_durations, temporal_parse, temporal_patterns
 from rayft.graph.cypher.functions.definition import (
     Family,
+    VectorImplementation,
     argument_error,
     expect_int,
     expect_whole,
@@ -43,7 +45,11 @@ from rayft.graph.values.temporal.values import (
     time_of_ticks,
     zoned,
 )
+from rayft.graph.values.temporal.vector import TemporalType
+from rayft.graph.values.temporal.vector_arithmetic import truncated
+from rayft.graph.values.temporal.vector_fields import cell_operands
 from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
+from rayft.graph.values.vector import Vector
 
 __all__ = ["FAMILY"]
 
@@ -315,8 +321,31 @@ def _clock_reader(clock: str, of_moment: Callable[[DateTime], Any]) -> Callable[
     return read
 
 
+_DATED = {
+    "date": TemporalType.DATE,
+    "localdatetime": TemporalType.LOCAL_DATETIME,
+    "datetime": TemporalType.ZONED_DATETIME,
+}
+
+
+def _from_cells(name: str, single: Callable[..., Any]) -> VectorImplementation | None:
+    """The form for typed cells of ``date(value)``, ``date.truncate(unit, value)`` and the like."""
+    result, _, truncates = name.partition(".")
+
+    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        cells = cell_operands(arguments[-1]) if len(arguments) == 1 + bool(truncates) else None
+        if cells and not truncates:
+            return truncated(cells[0], _DATED[result], None, partial(single, context))
+        if not cells or len(arguments[0]) > 1 or not isinstance(unit := arguments[0].data[0], str):
+            return None
+        return truncated(cells[0], _DATED[result], unit, partial(single, context, unit))
+
+    return vector if result in _DATED else None
+
+
 for _name, (_build, _of_moment) in _KINDS.items():
-    FAMILY.add(_name, 0, 2, needs_context=True)(_constructor(_name, _build, _of_moment))
+    _single = _constructor(_name, _build, _of_moment)
+    FAMILY.add(_name, 0, 2, needs_context=True, vector=_from_cells(_name, _single))(_single)
     for _clock_name in ("transaction", "statement", "realtime"):
         FAMILY.add(f"{_name}.{_clock_name}", 0, 1, needs_context=True)(
             _clock_reader(_clock_name, _of_moment)
@@ -416,7 +445,8 @@ def _truncation(name: str) -> Callable[[Callable[..., Any]], Callable[..., Any]]
                 fields = usual_names(fields)
             return implementation(context, unit, value, {} if fields is None else fields)
 
-        FAMILY.add(name, 1, 3, needs_context=True, nulls=True)(truncate)
+        vector = _from_cells(name, truncate)
+        FAMILY.add(name, 1, 3, needs_context=True, nulls=True, vector=vector)(truncate)
         return implementation
 
     return note

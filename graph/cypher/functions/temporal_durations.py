@@ -10,7 +10,9 @@ only ``inDays`` counts the days that lie between two time zones.
 from __future__ import annotations
 
 import datetime as native
+from collections.abc import Callable, Sequence
 from fractions import Fraction
+from functools import partial
 from typing import Any, NamedTuple
 
 from neo4j.time import Date, DateTime, Duration, Time
@@ -24,6 +26,7 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.functions.temporal_fields import usual_names
 from rayft.graph.cypher.functions.temporal_parse import parse_duration
 from rayft.graph.cypher.functions.temporal_patterns import read_duration
+from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
@@ -34,7 +37,10 @@ from rayft.graph.values.temporal.values import (
     with_offset,
     zoned,
 )
+from rayft.graph.values.temporal.vector_arithmetic import distance
+from rayft.graph.values.temporal.vector_fields import cell_operands
 from rayft.graph.values.temporal.wide_dates import date_of_ordinal
+from rayft.graph.values.vector import Vector
 
 __all__ = ["register"]
 
@@ -158,8 +164,8 @@ def _whole_months(first: _Moment, second: _Moment) -> int:
     end = date_of_ordinal(_end_date(first, second))
     start = first.date
     # Months scaled by 32 with the day added: cut off toward zero, only whole months remain.
-    distance = ((end.year - start.year) * 12 + end.month - start.month) * 32 + end.day - start.day
-    return distance // 32 if distance >= 0 else -(-distance // 32)
+    days = ((end.year - start.year) * 12 + end.month - start.month) * 32 + end.day - start.day
+    return days // 32 if days >= 0 else -(-days // 32)
 
 
 def _whole_days(first: _Moment, second: _Moment) -> int:
@@ -197,7 +203,17 @@ def in_seconds(a: Any, b: Any) -> Duration:
 def register(family: Family) -> None:
     """Add the functions of this module to a family."""
     family.add("duration", 1, 2)(duration)
-    family.add("duration.between", 2)(between)
-    family.add("duration.inMonths", 2)(in_months)
-    family.add("duration.inDays", 2)(in_days)
-    family.add("duration.inSeconds", 2)(in_seconds)
+    for name, unit, single in (
+        ("between", "all", between),
+        ("inMonths", "months", in_months),
+        ("inDays", "days", in_days),
+        ("inSeconds", "seconds", in_seconds),
+    ):
+        family.add(f"duration.{name}", 2, vector=partial(_distances, unit, single))(single)
+
+
+def _distances(
+    unit: str, single: Callable[..., Any], context: Context, arguments: Sequence[Vector], _: int
+) -> Vector | None:
+    cells = cell_operands(*arguments)
+    return distance(cells[0], cells[1], unit, single) if cells else None

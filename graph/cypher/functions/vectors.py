@@ -1,11 +1,12 @@
 """Functions that build vectors and measure the similarity of vectors or number lists.
 
 ``cosine`` is (1 + cos) / 2 and ``euclidean`` 1 / (1 + d**2), so both lie between 0 and 1 (Neo4j's
-Cypher manual, "Vector functions"). A column of equally long vectors is one matrix.
+Cypher manual, "Vector functions"). A column of equally long vectors is computed as matrices.
 """
 
 from __future__ import annotations
 
+from array import array
 from collections.abc import Callable, Sequence
 from itertools import chain
 from typing import Any
@@ -31,9 +32,10 @@ from rayft.graph.values.number_vectors import (
     NumberVector,
     numbers_of,
 )
+from rayft.graph.values.packed_lists import PackedLists
 from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["FAMILY"]
+__all__ = ["FAMILY", "FloatArray", "by_matrices", "cosines"]
 
 FAMILY = Family()
 FAMILY.describe(
@@ -59,13 +61,19 @@ b :: VECTOR | LIST<INTEGER | FLOAT>) :: FLOAT
 
 FloatArray = npt.NDArray[np.float64]
 Measure = Callable[[FloatArray, FloatArray], FloatArray]
+# So many numbers stay in the processor's cache while a measure goes through them several times.
+_MATRIX_NUMBERS = 65_536
+
+
+def cosines(a: FloatArray, b: FloatArray) -> FloatArray:
+    """The cosine of each row's angle, from -1 to 1; NaN for a zero vector."""
+    lengths = np.sqrt((a * a).sum(axis=-1)) * np.sqrt((b * b).sum(axis=-1))
+    found: FloatArray = np.clip((a * b).sum(axis=-1) / lengths, -1, 1)
+    return found
 
 
 def _cosine(a: FloatArray, b: FloatArray) -> FloatArray:
-    """The cosine similarity of each row, from 0 to 1; NaN for a zero vector."""
-    lengths = np.sqrt((a * a).sum(axis=-1)) * np.sqrt((b * b).sum(axis=-1))
-    found: FloatArray = (1 + np.clip((a * b).sum(axis=-1) / lengths, -1, 1)) / 2
-    return found
+    return (1 + cosines(a, b)) / 2
 
 
 def _euclidean(a: FloatArray, b: FloatArray) -> FloatArray:
@@ -75,31 +83,54 @@ def _euclidean(a: FloatArray, b: FloatArray) -> FloatArray:
 
 
 def _matrix(vectors: list[Any]) -> FloatArray | None:
-    """Vectors as rows; ``None`` unless all are of one length, and lists hold finite numbers."""
-    if type(vectors[0]) is NumberVector:
-        same = {(type(each), getattr(each, "kind", 0), len(each)) for each in vectors if each}
-        if len(same) != 1 or None in vectors:
+    """Vectors as rows; ``None`` unless all are of one length, and hold finite numbers.
+
+    There is a single row if all are the same object, as after ``WITH $query AS q``.
+    """
+    if all(each is vectors[0] for each in vectors):
+        vectors = vectors[:1]
+    types = set(map(type, vectors))
+    if not types <= {array, list, tuple, NumberVector} or len(set(map(len, vectors))) != 1:
+        return None
+    if types == {array} and len({each.typecode for each in vectors}) == 1:
+        numbers = np.frombuffer(b"".join(vectors), vectors[0].typecode)
+        found = numbers.reshape(len(vectors), -1).astype(np.float64, copy=False)
+    else:
+        lists = (each for each in vectors if type(each) in (list, tuple))
+        if not set(map(type, chain(*lists))) <= {int, float}:
             return None
-        return np.stack([each.numbers() for each in vectors]).astype(np.float64)
-    if any(type(each) is not list and type(each) is not tuple for each in vectors):
-        return None
-    if len(set(map(len, vectors))) != 1 or not set(map(type, chain(*vectors))) <= {int, float}:
-        return None
-    found = np.array(vectors, dtype=np.float64)
-    return found if np.isfinite(found).all() else None
+        rows = [each.numbers() if type(each) is NumberVector else each for each in vectors]
+        found = np.array(rows, dtype=np.float64)
+    return found if found.size and np.isfinite(found).all() else None
 
 
-def _columns(measure: Measure) -> VectorImplementation:
+def by_matrices(measure: Measure) -> VectorImplementation:
+    """The form for columns of a function of two vectors.
+
+    It leaves wrong arguments, and results that are not finite, to the form for single values.
+    """
+
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-        if length < 2 or any(each.kind is not Kind.OBJECT for each in arguments):
+        if length < 2 or any(each.kind is not Kind.OBJECT for each in arguments[:2]):
             return None
-        a, b = (_matrix(each.data.tolist()) for each in arguments)
-        if a is None or b is None or a.shape[1] != b.shape[1] or not a.shape[1]:
-            return None
-        with np.errstate(all="ignore"):
-            found = np.broadcast_to(measure(a, b), length)
-        # A vector without a direction is an error, which the other path explains.
-        return Vector(Kind.FLOAT, found) if np.isfinite(found).all() else None
+        columns = [v.packed if isinstance(v, PackedLists) else v.data for v in arguments[:2]]
+        constants = [_matrix(column.tolist()) if len(column) == 1 else None for column in columns]
+        present = np.ones(length, np.bool_) & ~arguments[0].null_mask() & ~arguments[1].null_mask()
+        found, rest, size = np.zeros(length), np.flatnonzero(present), 1
+        while len(rest):
+            context.deadline_check()
+            rows, rest = rest[:size], rest[size:]
+            a, b = (
+                constant if len(column) == 1 else _matrix(column[rows].tolist())
+                for column, constant in zip(columns, constants, strict=True)
+            )
+            if a is None or b is None or a.shape[1] != b.shape[1]:
+                return None
+            with np.errstate(all="ignore"):
+                found[rows] = measure(a, b)
+            size = max(_MATRIX_NUMBERS // a.shape[1], 1)
+        valid = None if present.all() else present
+        return Vector(Kind.FLOAT, found, valid) if np.isfinite(found).all() else None
 
     return vector
 
@@ -136,7 +167,7 @@ def _checked(name: str, value: Any) -> FloatArray:
 
 for _name, _measure in {"cosine": _cosine, "euclidean": _euclidean}.items():
     _whole = f"vector.similarity.{_name}"
-    FAMILY.add(_whole, 2, vector=_columns(_measure))(_pair(_whole, _measure))
+    FAMILY.add(_whole, 2, vector=by_matrices(_measure))(_pair(_whole, _measure))
 
 
 @FAMILY.add("@vector32", 1, nulls=True)
@@ -223,7 +254,14 @@ def norm(value: Any, metric: Any) -> float:
     return float(np.abs(numbers).sum() if metric == "MANHATTAN" else np.sqrt(numbers @ numbers))
 
 
-@FAMILY.add("vector_distance", 3)
+def _distances(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    metric = arguments[2].data[0] if len(arguments[2]) == 1 else None
+    if not isinstance(metric, str) or metric not in _DISTANCES:
+        return None
+    return by_matrices(_DISTANCES[metric])(context, arguments, length)
+
+
+@FAMILY.add("vector_distance", 3, vector=_distances)
 def distance(a: Any, b: Any, metric: Any) -> float:
     name = "vector_distance"
     left, right = _checked(name, a), _checked(name, b)
@@ -241,10 +279,10 @@ def distance(a: Any, b: Any, metric: Any) -> float:
 
 
 _DISTANCES: dict[str, Callable[[FloatArray, FloatArray], Any]] = {
-    "EUCLIDEAN": lambda a, b: np.sqrt(((a - b) ** 2).sum()),
-    "EUCLIDEAN_SQUARED": lambda a, b: ((a - b) ** 2).sum(),
-    "MANHATTAN": lambda a, b: np.abs(a - b).sum(),
-    "COSINE": lambda a, b: 1 - a @ b / (np.sqrt(a @ a) * np.sqrt(b @ b)),
-    "DOT": lambda a, b: -(a @ b),
-    "HAMMING": lambda a, b: (a != b).sum(),
+    "EUCLIDEAN": lambda a, b: np.sqrt(((a - b) ** 2).sum(axis=-1)),
+    "EUCLIDEAN_SQUARED": lambda a, b: ((a - b) ** 2).sum(axis=-1),
+    "MANHATTAN": lambda a, b: np.abs(a - b).sum(axis=-1),
+    "COSINE": lambda a, b: 1 - cosines(a, b),
+    "DOT": lambda a, b: -(a * b).sum(axis=-1),
+    "HAMMING": lambda a, b: (a != b).sum(axis=-1),
 }

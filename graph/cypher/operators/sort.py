@@ -33,6 +33,7 @@ from rayft.graph.cypher.runtime.references import Work, boxed
 from rayft.graph.cypher.runtime.semantics import order_key
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.sorting import ranks_in_pieces
+from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["LimitOperator", "SortOperator", "TopOperator", "permutation"]
@@ -60,6 +61,9 @@ def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: B
 
 def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
     """NumPy keys, the most important first, that sort as the values do."""
+    if cells := cell_operands(vector):
+        keys: Keys = [vector.null_mask(), *order_keys(cells[0])]
+        return [~key for key in keys] if descending else keys
     kind, data = vector.kind, vector.data
     if kind in (Kind.INT, Kind.BOOL) or (kind is Kind.FLOAT and not np.isnan(data).any()):
         if kind is Kind.FLOAT:

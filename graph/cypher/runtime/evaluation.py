@@ -32,6 +32,7 @@ from rayft.graph.storage.value_codes import Coded
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.temporal.values import Moment
+from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
@@ -379,6 +380,8 @@ def with_nulls(vector: Vector, valid: npt.NDArray[np.bool_] | None) -> Vector:
     if vector.typed:
         both = valid if vector.valid is None else vector.valid & valid
         return Vector(vector.kind, vector.data, both)
+    if isinstance(vector, TemporalVector):
+        return TemporalVector(vector.type, vector.cells, valid & ~vector.null_mask(), vector.zones)
     data = vector.data.copy()
     data[~valid] = None
     return Vector(vector.kind, data)

@@ -21,6 +21,8 @@ from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
 from rayft.graph.cypher.runtime.semantics import NAN_KEY, group_key
 from rayft.graph.storage.value_codes import Coded, ValueCodes
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Grouper", "concat_values"]
@@ -241,7 +243,19 @@ class _Coder:
             return self._ids(self.relationships, vector)
         if kind is Kind.FLOAT and len(vector.data) > 8:
             return self._floats(vector)
-        return self._objects(boxed(vector))
+        cells = cell_operands(vector)
+        return self._temporals(cells[0]) if cells else self._objects(boxed(vector))
+
+    def _temporals(self, vector: TemporalVector) -> IntArray:
+        """Assign codes to typed cells, with one object for each different value."""
+        keys = np.stack([vector.null_mask(), *order_keys(vector)])
+        order = np.lexsort(keys)
+        is_first = np.concatenate(([True], np.diff(keys[:, order]).any(axis=0)))
+        firsts = order[is_first]
+        codes, appearing = np.empty(len(vector), dtype=np.int64), np.sort(firsts)
+        codes[appearing] = self._objects(vector.take(appearing).to_list())
+        codes[order] = codes[firsts][np.cumsum(is_first) - 1]
+        return codes
 
     def first_values(self, vector: Vector) -> Vector | None:
         """The different values of the first rows, if these are integers or strings."""

@@ -32,7 +32,7 @@ from rayft.graph.storage.stored.hashes import HashRun, StoredCodes
 from rayft.graph.storage.stored.values import Page, StoredValues
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["Heap", "HeapBlocks", "ObjectArray", "unpacked", "value_bytes"]
+__all__ = ["Heap", "HeapBlocks", "ObjectArray", "value_bytes"]
 
 # What a value takes in a heap besides its contents: its object, and its place in the dictionary.
 _ENTRY_BYTES = 150
@@ -81,6 +81,7 @@ class Heap:
         "count",
         "has_large",
         "packs",
+        "records",
         "retired",
         "size_bytes",
         "values",
@@ -101,6 +102,8 @@ class Heap:
         self.size_bytes = 0  # an estimate
         self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
         self.written = self.adopted = HeapBlocks()
+        # What ``temporal_cells.py`` keeps for the values that are objects.
+        self.records: tuple[ObjectArray, npt.NDArray[Any], npt.NDArray[Any]] | None = None
 
     def retire(self) -> None:
         """Free the dictionary of strings, to make room for the heap that replaces this one."""
@@ -117,6 +120,11 @@ class Heap:
         """The number of values, without those that another thread is adding."""
         with self._lock:
             return self.count
+
+    def parts(self) -> tuple[tuple[Page, ...], int, ObjectArray]:
+        """The pages, the first number that is in none, and the objects from that number on."""
+        with self._lock:
+            return self.adopted.pages, self._first, self._objects
 
     def peek(self, numbers: IntArray) -> ObjectArray:
         """The values with these numbers, for a reader that will not ask for them again."""
@@ -148,7 +156,7 @@ class Heap:
                         codes.add(value, number)
                 self.codes = codes
             self._first, self._objects, self.values = first, objects, values
-            self.adopted = blocks
+            self.adopted, self.records = blocks, None
             self.has_large = any(page.size > _LARGE_BYTES * page.count for page in blocks.pages)
 
     def string(self, text: str) -> int:
@@ -251,11 +259,3 @@ def _packed(numbers: list[float]) -> array[float]:
     with np.errstate(over="ignore"):
         narrow = np.frombuffer(wide).astype(np.float32)
     return array("f", narrow.tobytes()) if (narrow == np.frombuffer(wide)).all() else wide
-
-
-def unpacked(values: ObjectArray) -> ObjectArray:
-    """Replace the packed arrays among a heap's values by lists of floats, in place."""
-    for row, value in enumerate(values.tolist()):
-        if type(value) is array:
-            values[row] = value.tolist()
-    return values

@@ -15,9 +15,11 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.cells.heap import Heap, ObjectArray, unpacked, value_bytes
+from rayft.graph.storage.cells.heap import Heap, ObjectArray, value_bytes
+from rayft.graph.storage.cells.temporal_cells import temporal_cells
 from rayft.graph.storage.layers import SLICE_KEYS
 from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.values.packed_lists import PackedLists, unpacked
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = [
@@ -146,6 +148,11 @@ class TaggedCells:
         """Decode cells that all have the type ``tag`` to a vector, with null
         where not ``valid``.
         """
+        if tag == OBJECT:
+            if (temporal := temporal_cells(self.heap, cells)) is not None:
+                return temporal
+            if self.heap.packs:
+                return PackedLists(self.heap.values.take(cells))
         if tag >= STRING:
             return Vector(KINDS[tag], self._taken(tag, cells))
         mask = None if valid.all() else valid

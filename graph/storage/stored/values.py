@@ -136,6 +136,23 @@ class Page:
                 return [texts[number - start] for number in numbers]
         return list(map(self.value, numbers))
 
+    def records(self, numbers: IntArray, bytes_max: int) -> npt.NDArray[np.uint8] | None:
+        """The bytes of some values as rows, filled up with zeros.
+
+        None unless all have the form of ``value_codec.py``, and at most ``bytes_max``.
+        """
+        offsets, kinds, data = map(np.asarray, self._views or self._read())
+        places, sizes = numbers - self.first, offsets[1:] - offsets[:-1]
+        width = int(sizes[places].max())
+        if width > bytes_max or (kinds[places] != _ENCODED).any():
+            return None
+        if (sizes == width).all():
+            return data.reshape(-1, width).take(places, axis=0)
+        columns = np.arange(width)
+        rows: npt.NDArray[np.uint8] = data.take(offsets[places, None] + columns, mode="clip")
+        rows[columns >= sizes[places, None]] = 0
+        return rows
+
     def value(self, number: int) -> Any:
         """Decode one value. Raises ``CorruptionError``."""
         offsets, kinds, data = self._views or self._read()

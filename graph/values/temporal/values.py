@@ -53,6 +53,7 @@ __all__ = [
     "offset_text",
     "temporal_text",
     "time_key",
+    "whole_zone",
     "with_offset",
     "zone_name",
     "zoned",
@@ -194,7 +195,7 @@ def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
         utc = native.datetime.fromordinal(like) + native.timedelta(
             seconds=ticks // NANOS_PER_SECOND
         )
-        zone = _whole(zone)
+        zone = whole_zone(zone)
         moved = zone.fromutc(utc.replace(tzinfo=zone))
         offset = moved.utcoffset()
         assert offset is not None
@@ -206,7 +207,7 @@ def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
     return DateTime.combine(date_of_ordinal(ordinal), time_of_ticks(ticks, zone))
 
 
-def _whole(zone: native.tzinfo) -> native.tzinfo:
+def whole_zone(zone: native.tzinfo) -> native.tzinfo:
     """The complete named zone for a ``pytz`` zone object that has only one of its offsets."""
     return named_zone(zone.zone) if isinstance(zone, pytz.tzinfo.DstTzInfo) else zone
 
@@ -226,7 +227,7 @@ def zoned(date: Date, clock: Time) -> DateTime:
         return value if local_nanos(same) == local_nanos(value) else same
     if local_nanos(same) == local_nanos(value):
         return same
-    return DateTime.combine(date, time_of_ticks(clock.ticks, _whole(zone)))
+    return DateTime.combine(date, time_of_ticks(clock.ticks, whole_zone(zone)))
 
 
 def with_offset(value: DateTime, seconds: int | None) -> DateTime:

@@ -74,13 +74,14 @@ class TemporalVector(Vector):
         cells: IntArray,
         present: BoolArray | None = None,
         zones: tuple[tzinfo | None, ...] = (None,),
+        objects: npt.NDArray[Any] | None = None,
     ) -> None:
         self.kind, self.valid = Kind.OBJECT, None
         self.type = type
         self.cells = cells
         self.present = present
         self.zones = zones
-        self._objects: npt.NDArray[Any] | None = None
+        self._objects = objects
 
     @property
     def data(self) -> npt.NDArray[Any]:  # type: ignore[override]  # no vector is ever changed
@@ -91,12 +92,6 @@ class TemporalVector(Vector):
                 objects[row] = self._object(cell)
             self._objects = objects
         return self._objects
-
-    def value(self, row: int) -> Any:
-        """The value in one row, without making the others."""
-        if self.present is not None and not self.present[row]:
-            return None
-        return self._object(self.cells[row].tolist())
 
     def _object(self, cell: list[int]) -> Any:
         if self.type is TemporalType.DURATION:
@@ -116,9 +111,8 @@ class TemporalVector(Vector):
 
     def take(self, rows: Any) -> TemporalVector:
         present = None if self.present is None else self.present[rows]
-        taken = TemporalVector(self.type, self.cells[rows], present, self.zones)
-        taken._objects = None if self._objects is None else self._objects[rows]
-        return taken
+        objects = None if self._objects is None else self._objects[rows]
+        return TemporalVector(self.type, self.cells[rows], present, self.zones, objects)
 
     def slice(self, start: int, stop: int) -> TemporalVector:
         return self.take(np.s_[start:stop])

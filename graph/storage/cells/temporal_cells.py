@@ -1,0 +1,161 @@
+"""Reads a heap's dates, times and durations as typed cells, without making an object of each.
+
+Their bytes (``value_codec.py``) have the fields at fixed places, and the time zone last. So the
+values become the rows of a matrix of bytes, in which each field is a column. Pages have those bytes
+already. The values that are not stored yet are encoded when they are first read.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from datetime import tzinfo
+from operator import attrgetter
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.cells.heap import Heap, ObjectArray
+from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.value_codec import encode_value, read_value
+from rayft.graph.values.temporal.values import (
+    NANOS_PER_SECOND,
+    UNIX_EPOCH_ORDINAL,
+    offset_seconds,
+)
+from rayft.graph.values.temporal.vector import (
+    DAY,
+    DAYS,
+    MONTHS,
+    NANOS,
+    OFFSET,
+    SECONDS,
+    TICKS,
+    ZONE,
+    TemporalType,
+    TemporalVector,
+    temporal_type,
+)
+from rayft.graph.values.temporal.zone_offsets import local_offsets
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["temporal_cells"]
+
+Bytes = npt.NDArray[np.uint8]
+
+# Fewer values are handled sooner as objects, and so are values with fewer in each page.
+_VALUES_MIN = 32
+_VALUES_PER_PAGE_MIN = 8
+# Enough for a date-time with the longest name of a zone.
+_RECORD_BYTES = 52
+_CLOCK = ((TICKS, 8),)
+_DATE = ((DAY, 4),)
+# The fields after the tag: the column of each, and its bytes.
+_FIELDS = {
+    TemporalType.DATE: _DATE,
+    TemporalType.LOCAL_TIME: _CLOCK,
+    TemporalType.ZONED_TIME: _CLOCK,
+    TemporalType.LOCAL_DATETIME: _DATE + _CLOCK,
+    TemporalType.ZONED_DATETIME: _DATE + _CLOCK,
+    TemporalType.DURATION: ((MONTHS, 8), (DAYS, 8), (SECONDS, 8), (NANOS, 4)),
+}
+
+
+def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
+    """The values with these numbers; None unless they are many, and of one temporal type."""
+    if len(numbers) < _VALUES_MIN:
+        return None
+    present = numbers != 0
+    some = numbers.item(present.argmax())
+    type = temporal_type(heap.values[some])
+    records = None if type is None else _records(heap, np.where(present, numbers, some))
+    if type is None or records is None or (records[:, 0] != records[0, 0]).any():
+        return None
+    cells, start = np.zeros((len(numbers), 4), dtype=np.int64, order="F"), 1
+    for column, size in _FIELDS[type]:
+        cells[:, column] = records[:, start : start + size].view(f"<i{size}")[:, 0]
+        start += size
+    if type is TemporalType.DURATION:
+        carry, cells[:, NANOS] = np.divmod(cells[:, NANOS], NANOS_PER_SECOND)
+        cells[:, SECONDS] += carry
+    elif _FIELDS[type] is not _CLOCK:
+        cells[:, DAY] -= UNIX_EPOCH_ORDINAL
+    zones = (None,) if records.shape[1] == start else _zones(type, records, start, cells)
+    if zones is None:
+        return None
+    objects = heap.values.take(numbers) if isinstance(heap.values, np.ndarray) else None
+    return TemporalVector(type, cells, None if present.all() else present, zones, objects)
+
+
+def _zones(
+    type: TemporalType, records: Bytes, start: int, cells: IntArray
+) -> tuple[tzinfo | None, ...] | None:
+    """The zones that records have from ``start`` on. Their offsets and places go into ``cells``."""
+    encoded = records[:, start:]
+    firsts: Any = [0]
+    if encoded.tobytes() != encoded[0].tobytes() * len(encoded):
+        texts = encoded.view(f"S{encoded.shape[1]}")[:, 0]
+        _, firsts, cells[:, ZONE] = np.unique(texts, return_index=True, return_inverse=True)
+    zones = []
+    for place, first in enumerate(firsts):
+        record = records[first].tobytes()
+        value, end = read_value(record, 0)
+        if temporal_type(value) is not type or encode_value(value) != record[:end]:
+            return None
+        rows = cells[:, ZONE] == place if len(firsts) > 1 else slice(None)
+        if isinstance(value.tzinfo, ZoneInfo) and type is TemporalType.ZONED_DATETIME:
+            cells[rows, OFFSET] = local_offsets(value.tzinfo, cells[rows, DAY], cells[rows, TICKS])
+        else:
+            cells[rows, OFFSET] = offset_seconds(value) or 0
+        zones.append(value.tzinfo)
+    return tuple(zones)
+
+
+def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
+    """The bytes of each value, filled up with zeros; None if one cannot be temporal."""
+    pages, first, objects = heap.parts()
+    order = None if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
+    ascending = numbers if order is None else numbers[order]
+    parts: list[tuple[slice, Bytes]] = []
+    start = 0
+    while start < len(numbers):
+        if ascending[start] >= first:
+            stop, part = len(numbers), _newest(heap, objects, ascending[start:] - first)
+        else:
+            page = pages[bisect_right(pages, ascending.item(start), key=attrgetter("first")) - 1]
+            stop = int(ascending.searchsorted(page.first + page.count))
+            part = page.records(ascending[start:stop], _RECORD_BYTES)
+        if part is None or len(parts) * _VALUES_PER_PAGE_MIN > len(numbers):
+            return None
+        parts.append((slice(start, stop), part))
+        start = stop
+    records = np.zeros((len(numbers), max(part.shape[1] for _, part in parts)), dtype=np.uint8)
+    for rows, part in parts:
+        records[rows if order is None else order[rows], : part.shape[1]] = part
+    return records
+
+
+def _newest(heap: Heap, objects: ObjectArray, places: IntArray) -> Bytes | None:
+    """The records of values that the heap has as objects."""
+    kept = heap.records
+    if kept is None or kept[0] is not objects:
+        shape = len(objects), _RECORD_BYTES
+        kept = heap.records = objects, np.zeros(shape, np.uint8), np.zeros(len(objects), np.uint8)
+    _, records, lengths = kept
+    missing = distinct(places[lengths[places] == 0])
+    if len(missing):
+        values = objects[missing].tolist()
+        if any(temporal_type(value) is None for value in values):
+            return None
+        try:
+            encoded = list(map(encode_value, values))
+        except GraphError:  # the transaction that wrote the value will fail
+            return None
+        if max(map(len, encoded)) > _RECORD_BYTES:
+            return None
+        records[missing] = np.array(encoded, f"S{_RECORD_BYTES}")[:, None].view(np.uint8)
+        lengths[missing] = list(map(len, encoded))  # last, because other threads read meanwhile
+    found: Bytes = records.take(places, axis=0)[:, : lengths[places].max()]
+    return found

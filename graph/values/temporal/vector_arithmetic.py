@@ -1,0 +1,173 @@
+"""Sums, distances and truncations of temporal values, computed from their cells (``vector.py``).
+
+The operands come from ``cell_operands``. Each function gives None for what it does not handle. It
+also takes ``single``, which computes one row from objects and defines the result. That is asked for
+the rows near a change of summer time, so the rules for those stand in one place.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import numpy as np
+
+from rayft.graph.values.temporal.values import NANOS_PER_DAY, NANOS_PER_SECOND, whole_zone
+from rayft.graph.values.temporal.vector import (
+    DAY,
+    OFFSET,
+    TICKS,
+    ZONE,
+    TemporalType,
+    TemporalVector,
+    pack,
+)
+from rayft.graph.values.temporal.vector_fields import (
+    DATED,
+    UNIT_STARTS,
+    epoch_seconds,
+    first_day,
+    is_ordinary,
+    month_of,
+    toward_zero,
+)
+from rayft.graph.values.temporal.zone_offsets import CHANGING, steady_offsets
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["distance", "moved", "truncated"]
+
+_T = TemporalType
+Single = Callable[..., Any]
+_UNIT_TICKS = {
+    "hour": 3_600 * NANOS_PER_SECOND,
+    "minute": 60 * NANOS_PER_SECOND,
+    "second": NANOS_PER_SECOND,
+    None: 1,
+}
+
+
+class _Clocks:
+    """The zones of some moments. ``unsure`` marks the rows whose offset could not be told."""
+
+    def __init__(self, moments: TemporalVector) -> None:
+        self._cells = moments.cells
+        self.zones = tuple(zone and whole_zone(zone) for zone in moments.zones)
+        self.unsure = np.zeros(len(moments), dtype=np.bool_)
+
+    def offsets(self, days: IntArray) -> IntArray:
+        """The offset of each row's zone on a day."""
+        found = self._cells[:, OFFSET].copy()
+        for place, zone in enumerate(self.zones):
+            if isinstance(zone, ZoneInfo):
+                rows = np.flatnonzero(self._cells[:, ZONE] == place)
+                self.unsure[rows] |= steady_offsets(zone, self._cells[rows, DAY]) != found[rows]
+                found[rows] = steady_offsets(zone, days[rows])
+        self.unsure |= found == CHANGING
+        return found
+
+    def result(
+        self, type: TemporalType, columns: tuple[Any, ...], single: Single, *given: TemporalVector
+    ) -> Vector | None:
+        """A vector of these columns of cells, with the unsure rows computed by ``single``."""
+        present = ~np.logical_or.reduce([operand.null_mask() for operand in given])
+        cells = np.zeros((len(present), 4), dtype=np.int64, order="F")
+        for place, column in enumerate(columns):
+            cells[:, place] = column
+        zones = self.zones if type is _T.ZONED_DATETIME else (None,)
+        found = TemporalVector(type, cells, None if present.all() else present, zones)
+        if not is_ordinary(found):
+            return None
+        rows = np.flatnonzero(self.unsure & present)
+        others = pack(list(map(single, *(operand.take(rows).to_list() for operand in given))))
+        if others is None:
+            return found
+        places = np.arange(len(found))
+        places[rows] = len(found) + np.arange(len(rows))
+        return Vector.concat([found, others]).take(places)
+
+
+def _add_months(days: IntArray, months: IntArray) -> IntArray:
+    if not months.any():
+        return days
+    month = month_of(days)
+    same = first_day(month + months) + days - first_day(month)
+    return np.minimum(same, first_day(month + months + 1) - 1)
+
+
+def moved(values: TemporalVector, by: TemporalVector, sign: int, single: Single) -> Vector | None:
+    """Dates or date-times plus durations, or minus them if ``sign`` is -1."""
+    if values.type not in DATED or by.type is not _T.DURATION:
+        return None
+    cells, clocks = values.cells, _Clocks(values)
+    months, days, seconds, fraction = sign * by.cells.T
+    nanos = seconds * NANOS_PER_SECOND + fraction
+    day = _add_months(cells[:, DAY], months) + days
+    if values.type is _T.DATE:
+        day += toward_zero(nanos, NANOS_PER_DAY)
+        return clocks.result(_T.DATE, (day,), single, values, by)
+    nanos += cells[:, TICKS]
+    offsets = clocks.offsets(day + nanos // NANOS_PER_DAY)
+    nanos += (offsets - clocks.offsets(day)) * NANOS_PER_SECOND
+    more, ticks = np.divmod(nanos, NANOS_PER_DAY)
+    columns = day + more, ticks, offsets, cells[:, ZONE]
+    return clocks.result(values.type, columns, single, values, by)
+
+
+def truncated(
+    values: TemporalVector, type: TemporalType, unit: str | None, single: Single
+) -> Vector | None:
+    """Dates or date-times as values of ``type``, cut to a unit if one is given."""
+    if values.type not in DATED or (type is _T.ZONED_DATETIME and values.type is not type):
+        return None
+    cells, clocks = values.cells, _Clocks(values)
+    columns: tuple[Any, ...]
+    if unit in UNIT_STARTS or (unit is None and type is _T.DATE):
+        columns = UNIT_STARTS[unit or "day"](cells[:, DAY]), 0
+    elif unit in _UNIT_TICKS and type is not _T.DATE:
+        columns = cells[:, DAY], cells[:, TICKS] // _UNIT_TICKS[unit] * _UNIT_TICKS[unit]
+    else:
+        return None
+    if type is _T.ZONED_DATETIME:
+        columns += clocks.offsets(columns[0]), cells[:, ZONE]
+    return clocks.result(type, columns, single, values)
+
+
+def distance(a: TemporalVector, b: TemporalVector, unit: str, single: Single) -> Vector | None:
+    """The time from ``a`` to ``b`` in ``months``, ``days`` or ``seconds``, or in ``all`` three."""
+    if a.type not in DATED or b.type not in DATED:
+        return None
+    clocks = _Clocks(a if a.type is _T.ZONED_DATETIME else b)
+    start, end = (
+        epoch_seconds(v.cells)
+        - (0 if v.type is _T.ZONED_DATETIME else clocks.offsets(v.cells[:, DAY]))
+        for v in (a, b)
+    )
+    day, ticks = a.cells[:, DAY], a.cells[:, TICKS]
+    fraction = b.cells[:, TICKS] % NANOS_PER_SECOND
+    months = days = np.zeros(len(a), dtype=np.int64)
+    if unit != "seconds":
+        end_day, second = np.divmod(end + clocks.offsets(b.cells[:, DAY]), 86_400)
+        later = np.sign(second * NANOS_PER_SECOND + fraction - ticks)
+        if unit != "days":
+            last = day + _whole_days(end_day - day, later)
+            months = toward_zero(_in_long_months(last) - _in_long_months(day), 32)
+            day = _add_months(day, months)
+        if unit != "months":
+            days = _whole_days(end_day - day, later)
+        if unit != "all":
+            return clocks.result(_T.DURATION, (months, days), single, a, b)
+        start = (day + days) * 86_400 + ticks // NANOS_PER_SECOND - clocks.offsets(day + days)
+    carry, nanos = np.divmod(fraction - ticks % NANOS_PER_SECOND, NANOS_PER_SECOND)
+    return clocks.result(_T.DURATION, (months, days, end - start + carry, nanos), single, a, b)
+
+
+def _whole_days(days: IntArray, later: IntArray) -> IntArray:
+    """Days between two dates, without the one that the difference of the clocks leaves short."""
+    return np.where(np.sign(days) == -later, days + later, days)
+
+
+def _in_long_months(days: IntArray) -> IntArray:
+    """Days as they would be counted if each month had 32."""
+    month = month_of(days)
+    return month * 32 + days - first_day(month)

@@ -1,0 +1,211 @@
+"""The components and the order of temporal values, computed from their cells (``vector.py``).
+
+Days and months are counted from 1970. The functions for single values define the results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import numpy as np
+
+from rayft.graph.values.temporal.values import NANOS_PER_SECOND, SINGULARS, field_name, zone_name
+from rayft.graph.values.temporal.vector import (
+    DAY,
+    DAYS,
+    MONTHS,
+    NANOS,
+    OFFSET,
+    SECONDS,
+    TICKS,
+    ZONE,
+    TemporalType,
+    TemporalVector,
+    pack,
+)
+from rayft.graph.values.vector import IntArray, Kind, Vector
+
+__all__ = [
+    "DATED",
+    "UNIT_STARTS",
+    "cell_operands",
+    "component_vector",
+    "epoch_seconds",
+    "first_day",
+    "is_ordinary",
+    "month_of",
+    "order_keys",
+    "toward_zero",
+]
+
+_T = TemporalType
+DATED = (_T.DATE, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
+_CLOCKED = (_T.LOCAL_TIME, _T.ZONED_TIME, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
+# The days of the years 1 to 9999.
+_DAY_MIN, _DAY_MAX = -719_162, 2_932_896
+# A duration's seconds below this, which are 272 years, have nanoseconds that fit 64 bits.
+_PART_MAX = 1 << 33
+_SECONDS_PER_MONTH = 2_629_746
+_Column = Callable[[IntArray], IntArray]
+
+
+def is_ordinary(vector: TemporalVector) -> bool:
+    """Whether all values are so near that no computation on their cells overflows."""
+    if vector.type is _T.DURATION:
+        return bool(
+            vector.cells.min(initial=0) > -_PART_MAX and vector.cells.max(initial=0) < _PART_MAX
+        )
+    days = vector.cells[:, DAY]
+    return bool(days.min(initial=0) >= _DAY_MIN and days.max(initial=0) <= _DAY_MAX)
+
+
+def cell_operands(*vectors: Vector) -> list[TemporalVector]:
+    """Operands as ordinary cells of one length, if some have cells and the others are constants.
+
+    Otherwise the list is empty.
+    """
+    length = next((len(each) for each in vectors if isinstance(each, TemporalVector)), 0)
+    found = []
+    for vector in vectors if length > 1 else ():
+        typed = pack(vector.to_list()) if len(vector) == 1 else vector
+        if not isinstance(typed, TemporalVector) or not is_ordinary(typed):
+            return []
+        if len(typed) == 1:
+            cells = np.broadcast_to(typed.cells, (length, 4))
+            typed = TemporalVector(typed.type, cells, None, typed.zones)
+        found.append(typed)
+    return found
+
+
+# the calendar
+
+
+def month_of(days: IntArray) -> IntArray:
+    """The month of each day."""
+    return days.view("M8[D]").astype("M8[M]").view(np.int64)
+
+
+def first_day(months: IntArray) -> IntArray:
+    """The first day of each month."""
+    return months.view("M8[M]").astype("M8[D]").view(np.int64)
+
+
+def toward_zero(values: IntArray, unit: int) -> IntArray:
+    """The quotient as Java has it."""
+    quotient: IntArray = np.sign(values) * (np.abs(values) // unit)
+    return quotient
+
+
+def epoch_seconds(cells: IntArray) -> IntArray:
+    """The whole seconds of moments since 1970; a local one counts as UTC."""
+    return cells[:, DAY] * 86_400 + cells[:, TICKS] // NANOS_PER_SECOND - cells[:, OFFSET]
+
+
+def _monday(days: IntArray) -> IntArray:
+    return days - (days + 3) % 7
+
+
+# The first day of the unit that each day lies in.
+UNIT_STARTS: dict[str, _Column] = {
+    "year": lambda days: first_day(month_of(days) // 12 * 12),
+    "quarter": lambda days: first_day(month_of(days) // 3 * 3),
+    "month": lambda days: first_day(month_of(days)),
+    "week": _monday,
+    "day": lambda days: days,
+}
+
+
+# components
+
+
+def _day_of(unit: str) -> _Column:
+    return lambda days: days - UNIT_STARTS[unit](days) + 1
+
+
+_OF_DAYS: dict[str, _Column] = {
+    "year": lambda days: month_of(days) // 12 + 1970,
+    "quarter": lambda days: month_of(days) % 12 // 3 + 1,
+    "month": lambda days: month_of(days) % 12 + 1,
+    # A week belongs to the year of its Thursday (ISO 8601).
+    "weekYear": lambda days: _OF_DAYS["year"](_monday(days) + 3),
+    "week": lambda days: (_OF_DAYS["ordinalDay"](_monday(days) + 3) + 6) // 7,
+    "day": _day_of("month"),
+    "ordinalDay": _day_of("year"),
+    **dict.fromkeys(("dayOfWeek", "weekDay"), _day_of("week")),
+    **dict.fromkeys(("dayOfQuarter", "quarterDay"), _day_of("quarter")),
+}
+# The nanoseconds of each unit of a clock, and how many of them it counts.
+_OF_TICKS = {
+    "hour": (3_600 * NANOS_PER_SECOND, 24),
+    "minute": (60 * NANOS_PER_SECOND, 60),
+    "second": (NANOS_PER_SECOND, 60),
+    "millisecond": (1_000_000, 1_000),
+    "microsecond": (1_000, 1_000_000),
+    "nanosecond": (1, NANOS_PER_SECOND),
+}
+# The part of a duration that a component comes from, its unit, and where it begins again.
+_OF_DURATIONS = {
+    "years": (MONTHS, 12, 0),
+    "quarters": (MONTHS, 3, 0),
+    "months": (MONTHS, 1, 0),
+    "monthsOfYear": (MONTHS, 1, 12),
+    "weeks": (DAYS, 7, 0),
+    "days": (DAYS, 1, 0),
+    "hours": (SECONDS, 3_600, 0),
+    "minutes": (SECONDS, 60, 0),
+    "minutesOfHour": (SECONDS, 60, 60),
+    "seconds": (SECONDS, 1, 0),
+    "secondsOfMinute": (SECONDS, 1, 60),
+}
+_FRACTIONS = {"milliseconds": 1_000_000, "microseconds": 1_000, "nanoseconds": 1}
+
+
+def component_vector(vector: TemporalVector, key: str) -> Vector | None:
+    """``value.key`` of all values; None if it takes their objects."""
+    found = _component(vector.type, vector.cells, field_name(key)) if is_ordinary(vector) else None
+    return None if found is None else Vector(Kind.INT, found, vector.present)
+
+
+def _component(type: TemporalType, cells: IntArray, key: str) -> IntArray | None:
+    if type is _T.DURATION:
+        return _duration_component(cells, SINGULARS.get(key, key))
+    if type in DATED and key in _OF_DAYS:
+        return _OF_DAYS[key](cells[:, DAY])
+    if type in _CLOCKED and key in _OF_TICKS:
+        unit, count = _OF_TICKS[key]
+        return cells[:, TICKS] // unit % count
+    if type is _T.ZONED_DATETIME and key in ("epochMillis", "epochSeconds"):
+        millis = epoch_seconds(cells) * 1_000 + cells[:, TICKS] // 1_000_000 % 1_000
+        return millis if key == "epochMillis" else toward_zero(millis, 1_000)
+    return None
+
+
+def _duration_component(cells: IntArray, key: str) -> IntArray | None:
+    if key in _FRACTIONS:
+        return (cells[:, SECONDS] * NANOS_PER_SECOND + cells[:, NANOS]) // _FRACTIONS[key]
+    if key not in _OF_DURATIONS:
+        return None
+    part, unit, count = _OF_DURATIONS[key]
+    whole = toward_zero(cells[:, part], unit)
+    return np.fmod(whole, count) if count else whole
+
+
+# order
+
+
+def order_keys(vector: TemporalVector, others: Sequence[TemporalVector] = ()) -> list[IntArray]:
+    """Integers by which ordinary values are ordered and equal, the most important first.
+
+    They can be compared with the keys of ``others``. Those of nulls are 0.
+    """
+    cells = vector.cells
+    if vector.type is _T.DURATION:
+        length = cells[:, MONTHS] * _SECONDS_PER_MONTH + cells[:, DAYS] * 86_400 + cells[:, SECONDS]
+        keys = [length, cells[:, NANOS], cells[:, MONTHS], cells[:, DAYS]]
+    else:
+        keys = [epoch_seconds(cells), cells[:, TICKS] % NANOS_PER_SECOND, cells[:, OFFSET]]
+    names = sorted({zone_name(zone) or "" for each in (vector, *others) for zone in each.zones})
+    if vector.type is _T.ZONED_DATETIME and len(names) > 1:
+        ranks = [names.index(zone_name(zone) or "") for zone in vector.zones]
+        keys.append(np.take(ranks, cells[:, ZONE], mode="clip"))
+    return keys if vector.present is None else [key * vector.present for key in keys]

@@ -1,0 +1,47 @@
+"""The offsets of a named time zone for arrays of days. A zone is asked once for each day."""
+
+from __future__ import annotations
+
+import datetime as native
+from functools import lru_cache
+
+import numpy as np
+
+from rayft.graph.values.temporal.values import NANOS_PER_SECOND, UNIX_EPOCH_ORDINAL
+from rayft.graph.values.temporal.wide_dates import like_ordinal
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["CHANGING", "local_offsets", "steady_offsets"]
+
+# In place of an offset: the clocks are put forward or back around that day.
+CHANGING = 1 << 20
+# So many days around count, because the clocks of two zones are up to 36 hours apart.
+_MARGIN_DAYS = 2
+
+
+def steady_offsets(zone: native.tzinfo, days: IntArray) -> IntArray:
+    """The zone's offset in seconds around each day since 1970, or ``CHANGING``."""
+    different, places = np.unique(days, return_inverse=True)
+    return np.array([_steady(zone, day) for day in different.tolist()], dtype=np.int64)[places]
+
+
+def local_offsets(zone: native.tzinfo, days: IntArray, ticks: IntArray) -> IntArray:
+    """The zone's offset at each local time. Of an hour that comes twice, the first counts."""
+    offsets = steady_offsets(zone, days)
+    for row in np.flatnonzero(offsets == CHANGING).tolist():
+        offsets[row] = _offset(zone, days.item(row), ticks.item(row) // NANOS_PER_SECOND)
+    return offsets
+
+
+@lru_cache(maxsize=16_384)
+def _steady(zone: native.tzinfo, day: int) -> int:
+    around = range(day - _MARGIN_DAYS, day + _MARGIN_DAYS + 2)
+    offsets = {_offset(zone, each, 0) for each in around}
+    return offsets.pop() if len(offsets) == 1 else CHANGING
+
+
+def _offset(zone: native.tzinfo, day: int, second: int) -> int:
+    midnight = native.datetime.fromordinal(like_ordinal(day + UNIX_EPOCH_ORDINAL))
+    offset = zone.utcoffset(midnight + native.timedelta(seconds=second))
+    assert offset is not None
+    return int(offset.total_seconds())

@@ -1,0 +1,170 @@
+"""Stored dates and embeddings are computed as arrays, with the results of single values."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from functools import cache
+from random import Random
+from typing import Any
+from unittest.mock import patch
+
+import numpy as np
+import pytest
+import pytz
+from engine_support import Graph
+from neo4j.time import DateTime, Duration
+
+from rayft.graph.cypher.runtime.semantics import is_temporal
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.cells import temporal_cells
+from rayft.graph.values import packed_lists
+from rayft.graph.values.temporal import values
+from rayft.graph.values.temporal.vector import TemporalVector
+from tests.block_store import BlockStore
+
+_ROWS = 96
+_NAMES = ("Europe/Berlin", "America/New_York", "Australia/Lord_Howe", "Pacific/Apia")
+_FIXED = (values.UTC, pytz.utc, pytz.FixedOffset(-330), values.fixed_zone(3_208))
+# Changes of summer time, the day that Samoa skipped, and ends of months and years.
+_AROUND = (1711846800, 1729990800, 1730613600, 1325239200, 1706659200, 1709164800, 0, -4 * 10**9)
+_DATED = ("n.at", "n.other", "n.local", "n.day")
+_ALL = (*_DATED, "n.clock", "n.time", "n.span", "n.mixed")
+
+
+def _moment(rng: Random) -> DateTime:
+    seconds = rng.choice(_AROUND) + rng.choice((1_800, 86_400, 3_000_017)) * rng.randint(-3, 3)
+    zone = rng.choice((*_FIXED, *map(values.named_zone, _NAMES)))
+    moment = values.date_time_of_instant(seconds * 10**9 + rng.choice((0, 0, 999_999_001)), zone)
+    if rng.random() < 0.2:  # as a driver sends it
+        moment = DateTime.from_native(datetime.fromtimestamp(seconds, pytz.timezone(_NAMES[0])))
+    return moment
+
+
+def _span(rng: Random) -> Duration:
+    months, days, hours = (rng.choice((0, 1, rng.randint(-400, 400))) for _ in range(3))
+    return Duration(months=months, days=days, hours=hours, nanoseconds=rng.choice((0, -1, 10**8)))
+
+
+@cache
+def _graph(stored: bool, seed: int = 0) -> Graph:
+    """If ``stored``, half of the values are in blocks."""
+    rng, graph = Random(seed), Graph("CREATE (:N)")
+    for half in range(2):
+        if stored and half:
+            graph.root = BlockStore().reopened(graph.root)
+        rows = [
+            [_moment(rng), _moment(rng), _span(rng), [rng.random() for _ in range(12)]]
+            for _ in range(_ROWS // 2)
+        ]
+        graph.run(
+            "UNWIND $rows AS r CREATE (:N {at: r[0], other: r[1], span: r[2], e: r[3], "
+            "local: localdatetime(r[1]), day: date(r[0]), clock: localtime(r[0]), "
+            "time: time(r[1]), "
+            "mixed: CASE WHEN r[3][0] < 0.9 THEN r[0] ELSE localdatetime(r[0]) END})",
+            rows=rows,
+        )
+    return graph
+
+
+def _answer(graph: Graph, text: str) -> Any:
+    try:
+        rows = graph.run(f"MATCH (n:N) {text}")
+    except GraphError as error:
+        assert "Syntax" not in error.code
+        return error.message
+    return [[values.temporal_text(v) if is_temporal(v) else v for v in row] for row in rows]
+
+
+_FIELDS = (
+    "year quarter month week weekYear day ordinalDay dayOfWeek dayOfQuarter hour minute second "
+    "millisecond microsecond nanosecond epochMillis epochSeconds offset years quarters months "
+    "monthsOfYear weeks days hours minutes minutesOfHour seconds secondsOfMinute milliseconds"
+)
+_CONSTANTS = ("datetime('2024-03-31T01:00Z')", "date('2024-01-31')", "date('+20000-01-01')")
+FAMILIES = {
+    "values": [f"RETURN {a}, {a} IS NULL" for a in _ALL] + ["RETURN n.at ORDER BY n.e LIMIT 60"],
+    "fields": [f"RETURN n.{a}.{key}" for a in ("at", "day", "span") for key in _FIELDS.split()],
+    "order": [
+        f"RETURN {text.format(a)}"
+        for a in _ALL
+        for text in ("{0} AS v ORDER BY v DESC", "{0}, count(*)", "id(n) % 3, min({0}), max({0})")
+    ],
+    "comparisons": [
+        f"RETURN {a} < {b}, {a} = {b}, {b} <= {a}"
+        for a in ("n.at", "n.day", "n.time")
+        for b in ("n.other", "n.at", "time('01:00Z')", *_CONSTANTS)
+    ],
+    "sums": [
+        f"RETURN toString({a} + {b}), toString({a} - {b})"
+        for a in (*_DATED, "n.time", *_CONSTANTS)
+        for b in ("n.span", "duration('P1M')", "duration('P9000Y')")
+    ],
+    "distances": [
+        "RETURN "
+        + ", ".join(
+            f"duration.{f}({a}, {b})" for f in ("between", "inMonths", "inDays", "inSeconds")
+        )
+        for a in ("n.at", "n.local", "n.day")
+        for b in ("n.other", "n.local", "n.day", *_CONSTANTS[:2])
+    ],
+    "truncations": [
+        f"RETURN {name}{call}{a})"
+        for name in ("date", "localdatetime", "datetime")
+        for call in ("(", *(f".truncate('{u}', " for u in ("year", "month", "week", "day", "hour")))
+        for a in ("n.at", "n.day")
+    ],
+}
+
+
+@pytest.mark.parametrize("stored", [pytest.param(False, marks=pytest.mark.extended), True])
+@pytest.mark.parametrize("family", FAMILIES)
+def test_cells_give_what_objects_give(family: str, stored: bool) -> None:
+    for text in FAMILIES[family]:
+        with patch.object(temporal_cells, "_VALUES_MIN", 1 << 30):
+            expected = _answer(_graph(stored), text)
+        assert _answer(_graph(stored), text) == expected, text
+
+
+@pytest.mark.parametrize("stored", [False, True])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "RETURN avg(duration.inSeconds(n.at, datetime()).seconds)",
+        "WHERE n.local + n.span > localdatetime() RETURN count(n.at)",
+        "RETURN sum(duration.between(n.day, date()).years), max(n.at)",
+        "RETURN date.truncate('year', n.at), count(*)",
+        "WITH n ORDER BY n.at RETURN n.at.year",
+    ],
+)
+def test_few_cells_become_objects(text: str, stored: bool) -> None:
+    asked: list[int] = []
+    data = vars(TemporalVector)["data"]
+    counted = property(lambda vector: asked.append(len(vector)) or data.fget(vector))
+    graph = _graph(stored)
+    assert isinstance(graph.root.node_property(np.arange(_ROWS), "at"), TemporalVector)
+    with patch.object(TemporalVector, "data", counted):
+        graph.run(f"MATCH (n:N) {text}")
+    assert sum(asked) <= 20  # two for each of the ten years
+
+
+@pytest.mark.parametrize("stored", [False, True])
+@pytest.mark.parametrize(
+    "call",
+    [
+        "vector.similarity.cosine(n.e, $q)",
+        "vector.similarity.euclidean(q, n.e)",
+        "gds.similarity.cosine(n.e, q)",
+        "gds.similarity.euclidean(n.e, $q)",
+        "vector_distance(n.e, vector($q, 12, FLOAT32), COSINE)",
+    ],
+)
+def test_embeddings_are_ranked_without_becoming_lists(call: str, stored: bool) -> None:
+    text, query = f"WITH $q AS q MATCH (n:N) RETURN {call} AS s ORDER BY s", list(range(12))
+    one_by_one = _graph(stored).fork(chunk_rows=1).column(text, q=query)
+    assert isinstance(
+        _graph(stored).root.node_property(np.arange(9), "e"), packed_lists.PackedLists
+    )
+    with patch.object(packed_lists, "unpacked", None):
+        assert _graph(stored).column(text, q=query) == one_by_one
+    with pytest.raises(GraphError, match=r"dimensions|equally long"):
+        _graph(stored).run(text, q=[1.0])
