@@ -28,7 +28,9 @@ from rayft.actors.execution.database import Database
 from rayft.actors.execution.memory_pool import LARGE_WRITES_PART
 from rayft.actors.raft.membership import Membership
 from rayft.actors.server.threads import MachineThread
+from rayft.actors.storage.checkpoint import StoredGraph
 from rayft.actors.storage.damage import DamageError
+from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.compaction import compact, takes_long
 from rayft.graph.storage.copies import COPIES
 from rayft.graph.storage.growth import data_bytes
@@ -95,6 +97,7 @@ class Reclaimer:
         self._last_due = inf  # when large work will have ended for long enough
         self._last_index = 0  # that the last checkpoint waits for; 0 if none is wanted
         self._last_deadline = inf
+        self._current: set[Database] = set()  # open ones that need no conversion any more
         self._compacting = False
         self._fork_from = clock()  # when a column may be compacted on a fork
         self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
@@ -188,6 +191,7 @@ class Reclaimer:
                 self._note_large_work()
             if has_freed or is_large or not goes_on():
                 waiting[database] = None
+        self._convert_outdated()
         self._limit_log(thorough)
         self._thread.sweep(frees_memory=self._has_grown())
         if thorough or self._clock() > self._last_due:
@@ -199,6 +203,23 @@ class Reclaimer:
         machine = self._machine
         is_full = bool(machine.room.disk_trouble)
         return not is_full or data_bytes(database.head) < machine.host.free_bytes() // 2
+
+    def _convert_outdated(self) -> None:
+        """Have the next checkpoint write the open graphs that lie in an earlier version's blocks.
+
+        Reading those takes a conversion, which would go on for ever if nobody wrote to them.
+        """
+        databases = self._machine.replica.databases
+        if self._machine.replica.format < formats.COMPACT_ROOTS or self._thread.saving:
+            return
+        opened = set(databases.open)
+        for database in opened - self._current:
+            stored = databases.stored.get(database.record.number)
+            with suppress(CorruptionError):  # the store has reported it
+                if isinstance(stored, StoredGraph) and stored.is_outdated():
+                    database.set_changed()
+                    self._note_large_work()
+        self._current = opened
 
     def _note_large_work(self) -> None:
         self._pool.freed()

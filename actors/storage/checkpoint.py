@@ -28,7 +28,7 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.blocks import NAME_BYTES, Shared
-from rayft.graph.storage.stored.roots import Lender, open_root
+from rayft.graph.storage.stored.roots import VERSION, Lender, open_root, version_of
 
 __all__ = ["Checkpoint", "Manifest", "SavedOf", "StoredGraph", "StoredGraphs"]
 
@@ -147,6 +147,10 @@ class StoredGraph:
         checkpoint = self.checkpoint
         saved = self._saved(self._number) if self._saved else None
         return open_root(self.top, checkpoint, saved, checkpoint.shared, lend)
+
+    def is_outdated(self) -> bool:
+        """Whether the graph is stored in an earlier version. Raises ``CorruptionError``."""
+        return version_of(self.top, self.checkpoint) < VERSION
 
 
 class StoredGraphs(StoredRoots):

@@ -75,11 +75,13 @@ class RelationshipTable(Chunked):
         self.put_cells(relationship, (type_id + 1, source, target))
         self.count += 1
 
-    def write(self, parts: list[Piece], type_id: int, sources: IntArray, targets: IntArray) -> None:
-        """Store new relationships of one type."""
+    def write(
+        self, parts: list[Piece], types: IntArray | int, sources: IntArray, targets: IntArray
+    ) -> None:
+        """Store new relationships of one type, or each of its own."""
         for number, rows, offsets, count in parts:
             own_types, own_sources, own_targets = self.own(number)
-            own_types[offsets] = type_id + 1
+            own_types[offsets] = (types if isinstance(types, int) else types[rows]) + 1
             own_sources[offsets] = sources[rows]
             own_targets[offsets] = targets[rows]
             self.count += count

@@ -53,6 +53,7 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.writes.entity_checks import surely_valid
+from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, with_joined_creations
 from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_many_keys
 from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
@@ -73,6 +74,7 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     ``GraphError``.
     """
     counters = Counters()
+    write_set = with_joined_creations(write_set, root.schema)
     changes = write_set.entity_changes
     if changes is None and write_set.has_schema:
         unchanged = root.fork()
@@ -111,7 +113,7 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
 
 def _apply_steps(root: IndexReads, steps: list[Any], counters: Counters) -> None:
     if not _names_are_known(root, steps):
-        root.add_names(*names_in(steps))
+        root.add_names(*names_in(unjoined(steps)))
     for step in with_many_keys(root, steps):
         _APPLIERS[type(step)](root, step, counters)
 
@@ -136,6 +138,8 @@ def _names_are_known(root: IndexReads, steps: list[Any]) -> bool:
             known = step.key in keys
         elif kind is NewRelationship or kind is CreateRelationships:
             known = step.type in root.type_names.ids and step.properties.keys() <= keys.keys()
+        elif kind is JoinedRelationships:
+            known = False
         elif kind is NewNode or kind is CreateNodes:
             labels = root.label_names.ids
             known = labels.keys() >= {*step.labels} and step.properties.keys() <= keys.keys()
@@ -257,7 +261,9 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     count = len(ids)
     root.next_relationship_id = max(root.next_relationship_id, int(ids.max()) + 1)
     counters.relationships_created += count
-    number = root.type_names.ids[op.type]
+    number: IntArray | int = root.type_names.ids[op.type]
+    if type(op) is JoinedRelationships:
+        number = np.array([root.type_names.ids[step.type] for step in op.steps]).take(op.places)
     table = root.own_table()
     key_ids = root.key_names.ids
     parts = pieces(ids)
@@ -312,6 +318,7 @@ def _delete_relationships(root: IndexReads, op: DeleteRelationships, counters: C
 _APPLIERS: dict[type, Callable[[IndexReads, Any, Counters], None]] = {
     CreateNodes: _create_nodes,
     CreateRelationships: _create_relationships,
+    JoinedRelationships: _create_relationships,
     SetNodeProperty: _set_node_property,
     SetRelationshipProperty: _set_relationship_property,
     AddLabel: _add_label,
@@ -321,6 +328,8 @@ _APPLIERS: dict[type, Callable[[IndexReads, Any, Counters], None]] = {
     ManyKeys: set_many_keys,
     **ENTITY_APPLIERS,
 }
-_CREATIONS = frozenset([CreateNodes, CreateRelationships, NewNode, NewRelationship])
+_CREATIONS = frozenset(
+    [CreateNodes, CreateRelationships, JoinedRelationships, NewNode, NewRelationship]
+)
 _SETTINGS = frozenset([SetNodeProperty, SetRelationshipProperty, NodeValue, RelationshipValue])
 _LABELLINGS = frozenset([AddLabel, LabelAdded])

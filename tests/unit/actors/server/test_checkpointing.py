@@ -129,6 +129,28 @@ def test_the_image_of_an_older_version_is_replaced_after_the_upgrade() -> None:
     assert digest(server.start().view()) == before
 
 
+def test_a_graph_stays_readable_for_format_4_and_is_converted_after_the_upgrade() -> None:
+    cluster = new_cluster(1, newest_format=4)
+    cluster.write("MATCH (n:N) CREATE (n)-[:$('T' + id(n) % 7)]->()")
+    checkpoint(cluster)
+    server = cluster.leader()
+
+    def is_outdated() -> bool:
+        return server.machine.replica.databases.stored[0].is_outdated()
+
+    def contents() -> tuple[bytes, Any]:
+        return digest(server.view()), [*map(server.view().expander("both", None), range(600))]
+
+    before = contents()
+    assert is_outdated()
+    del cluster._settings["newest_format"]
+    server.start()
+    assert contents() == before
+    assert cluster.pass_time(30.0, lambda: not is_outdated())
+    server.start()
+    assert contents() == before
+
+
 def test_damage_that_nobody_reads_is_found_and_repaired(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(scrubber, "FIRST_SECONDS", 1.0)
     cluster = new_cluster()

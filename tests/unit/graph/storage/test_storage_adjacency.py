@@ -7,12 +7,18 @@ from random import Random
 
 import numpy as np
 import pytest
+from neo4j.time import Date
 
+from rayft.graph.errors import ConflictError
 from rayft.graph.storage.adjacency import groups
 from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.digest import digest
+from rayft.graph.storage.schema import ConstraintSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import LEGACY_VERSION, VERSION, adopt, version_of
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.joined import with_joined_creations
+from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
 
 TYPES = [f"T{number}" for number in range(30)]
@@ -96,6 +102,29 @@ def test_a_random_history_in_both_versions(seed: int, first_id: int, monkeypatch
             adopt(graph.root, store)
         for types in rng.sample(SELECTIONS, 2):
             graph.check(rng.choice(["out", "in", "both"]), types)
+
+
+def test_joined_creations_equal_their_steps() -> None:
+    values = [1, 2.0, None, "text", [1], True, 2**60, Date(2020, 1, 2)]
+    schema, whole = WriteSet(), WriteSet()
+    schema.create_constraint(ConstraintSpec("T40", ("k",), entity="relationship"))
+    for n in range(100):
+        ids = np.arange(1 + n % 3) * 100 + n
+        column = Vector.from_values(
+            [values[(n + row) % (2 if n < 40 else 8)] for row in ids // 100]
+        )
+        whole.create_relationships(ids, f"T{n % 90}", ids % 2 * 97, ids % 3 * 97, {"k": column})
+    joined, single = Modelled(0).root, Modelled(0).root
+    for root in (joined, single):
+        root.apply(schema)
+    assert len(with_joined_creations(whole, joined.schema).steps) == 3
+    counts = [single.apply(WriteSet([step])).properties_set for step in whole.steps]
+    assert joined.apply(whole).properties_set == sum(counts) and digest(joined) == digest(single)
+    nodes = np.array([0, 97])
+    assert np.array_equal(joined.expand(nodes, "both"), single.expand(nodes, "both"))
+    whole.create_relationship(999, "T0", 0, 1, {"k": 1})
+    with pytest.raises(ConflictError, match="node 1 "):
+        Modelled(0).root.apply(whole)
 
 
 def test_an_old_root_is_converted_within_the_limit_of_the_cache(monkeypatch) -> None:

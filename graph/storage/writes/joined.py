@@ -1,0 +1,90 @@
+"""Consecutive steps that create a few relationships each are checked and applied as one.
+
+A write set has a step for each type, so a batch of irregular data has hundreds of tiny steps, and
+each would pay for dozens of NumPy calls. The result is the same.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from itertools import groupby
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.write_set import CreateRelationships, Step, WriteSet
+from rayft.graph.storage.writes.entity_changes import NewRelationship
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["JoinedRelationships", "unjoined", "with_joined_creations"]
+
+# Fewer steps are sooner applied one by one. A step with more rows pays for its own calls.
+_STEPS_MIN = 24
+_ROWS_MAX = 512
+# Other threads run between two joined steps.
+_STEPS_MAX = 1_024
+
+
+@dataclass(slots=True)
+class JoinedRelationships(CreateRelationships):
+    """Relationships of several types, which no index or constraint is on. It is never encoded.
+
+    ``steps`` are those that were joined, and ``places`` has the step of each row.
+    """
+
+    steps: list[NewRelationship | CreateRelationships]
+    places: IntArray
+
+
+def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
+    """A write set with the same effect on a root that has ``schema``."""
+    if len(write_set.steps) < _STEPS_MIN:
+        return write_set
+    # Single changes are checked without arrays, unless an operation is among them.
+    if write_set.entity_changes is not None and set(map(type, write_set.steps)) != {
+        NewRelationship
+    }:
+        return write_set
+
+    def keys_of(step: Any) -> tuple[str, ...] | None:
+        kind = type(step)
+        if kind is NewRelationship or (kind is CreateRelationships and len(step.ids) <= _ROWS_MAX):
+            is_free = step.type not in schema.by_type and step.type not in schema.guarded.types
+            return tuple(step.properties) if is_free else None
+        return None
+
+    steps: list[Step] = []
+    for keys, group in groupby(write_set.steps, keys_of):
+        some = list(group)
+        if keys is None or len(some) < _STEPS_MIN:
+            steps += some
+        else:
+            steps += [_joined(some[at : at + _STEPS_MAX]) for at in range(0, len(some), _STEPS_MAX)]
+    return WriteSet(steps)
+
+
+def unjoined(steps: list[Step]) -> list[Step]:
+    """The steps as they were before ``with_joined_creations``."""
+    found: list[Step] = []
+    for step in steps:
+        found += step.steps if type(step) is JoinedRelationships else [step]
+    return found
+
+
+def _joined(steps: list[Any]) -> JoinedRelationships:
+    rows: list[tuple[int, int, int, int]] = []
+    values: dict[str, list[Any]] = {key: [] for key in steps[0].properties}
+    for place, step in enumerate(steps):
+        if is_single := type(step) is NewRelationship:
+            rows.append((step.id, step.source, step.target, place))
+        else:
+            columns = step.ids.tolist(), step.sources.tolist(), step.targets.tolist()
+            rows += zip(*columns, [place] * len(step.ids), strict=True)
+        for key, value in step.properties.items():
+            values[key] += [value] if is_single else value.to_list()
+    table = np.array(rows, dtype=np.int64).T
+    order = table[0].argsort()
+    ids, sources, targets, places = table.take(order, axis=1)
+    properties = {key: Vector.from_values(column).take(order) for key, column in values.items()}
+    return JoinedRelationships(ids, steps[0].type, sources, targets, properties, steps, places)
