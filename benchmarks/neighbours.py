@@ -19,7 +19,7 @@ import numpy as np
 from retrieval import DIMENSIONS, NEAREST, VECTOR, Data, resident_mb
 
 from rayft.graph.storage.index.neighbours import Space
-from rayft.graph.storage.index.search import SPARE
+from rayft.graph.storage.search.nearest import SPARE
 
 PARTS = 10
 

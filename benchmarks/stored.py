@@ -34,9 +34,9 @@ sys.path[:0] = [str(HERE.parent), str(HERE)]
 from engine import Database  # noqa: E402
 
 from rayft.graph.errors import CorruptionError  # noqa: E402
+from rayft.graph.storage.base.blocks import NAME_BYTES, Shared, block_name  # noqa: E402
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot  # noqa: E402
 from rayft.graph.storage.store import IdAllocator, Root  # noqa: E402
-from rayft.graph.storage.stored.blocks import NAME_BYTES, Shared, block_name  # noqa: E402
 from rayft.graph.storage.stored.roots import adopt, open_root, write_root  # noqa: E402
 from rayft.graph.storage.write_set import WriteSet  # noqa: E402
 from rayft.graph.values.vector import Vector  # noqa: E402

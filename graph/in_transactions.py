@@ -43,7 +43,6 @@ from rayft.graph.cypher.runtime.budget import (
     chunk_bytes,
 )
 from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.notifications import Notification
@@ -51,6 +50,7 @@ from rayft.graph.restricted.view import restricted
 from rayft.graph.result import Result
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Counters
+from rayft.graph.values.references import boxed
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import Chunk, Kind, Vector
 

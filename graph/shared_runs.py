@@ -24,7 +24,6 @@ from rayft.graph.cypher.operators.statement_writer import SharedWrites, Statemen
 from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.runtime.budget import QueryLimits, chunk_bytes
-from rayft.graph.cypher.runtime.references import materialise_column, tighten
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.restricted.view import stored_root
@@ -32,6 +31,7 @@ from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
 from rayft.graph.transaction import Transaction, new_execution
+from rayft.graph.values.references import materialise_column, tighten
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 

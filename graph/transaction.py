@@ -32,7 +32,6 @@ from rayft.graph.cypher.procedures.schema_commands import evaluated_options, sch
 from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
-from rayft.graph.cypher.runtime.references import materialise_column
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement
@@ -40,10 +39,11 @@ from rayft.graph.notifications import NO_DIMENSIONS, no_effect
 from rayft.graph.restricted.view import restricted, stored_root
 from rayft.graph.result import Batch, Result, VectorBatch
 from rayft.graph.storage.growth import growth_bytes
+from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.schema import VECTOR
-from rayft.graph.storage.single.overlay import Overlay
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.values.references import materialise_column
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import Chunk, Kind
 

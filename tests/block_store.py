@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Shared, block_name
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Shared, block_name
 from rayft.graph.storage.stored.roots import VERSION, open_root, write_root
 
 

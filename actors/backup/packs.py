@@ -28,7 +28,7 @@ from rayft.actors.backup.locations import Location
 from rayft.actors.storage.packed_blocks import PackedBlock, split_records
 from rayft.actors.storage.snapshot_file import FileReader, file_pieces, read_parts
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.stored.blocks import NAME_BYTES
+from rayft.graph.storage.base.blocks import NAME_BYTES
 
 __all__ = ["FOLDER", "PACK_BYTES", "PackWriter", "Packs", "Place", "index_of"]
 

@@ -20,7 +20,7 @@ from rayft.actors.config import ConfigurationError
 from rayft.actors.execution.memory_pool import MemoryPool
 from rayft.actors.execution.query_settings import DEFAULT_QUERIES
 from rayft.actors.in_process.database import InProcessDatabase
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 
 __all__ = ["REGISTRY"]
 

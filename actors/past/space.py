@@ -13,7 +13,7 @@ from rayft.actors.databases.directory import DatabaseRecord
 from rayft.actors.past.journal import Mark
 from rayft.actors.past.past import Past
 from rayft.actors.storage.checkpoint import StoredGraph
-from rayft.graph.storage.stored.blocks import blocks_of
+from rayft.graph.storage.base.blocks import blocks_of
 
 __all__ = ["limit_of", "measure", "oldest_to_keep", "used_bytes"]
 

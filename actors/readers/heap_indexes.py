@@ -18,8 +18,8 @@ from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.plan import IndexArea, IndexSearch
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.keys import Key
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import Lender
 from rayft.graph.values.vector import Vector

@@ -14,7 +14,7 @@ from rayft.bolt.records import decode_parameters
 from rayft.graph.branches.conflicts import COLUMNS, Describer, Reason
 from rayft.graph.branches.merge import Merge
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.property_types import shown_value
+from rayft.graph.storage.base.property_types import shown_value
 
 __all__ = ["conflict_error", "decode_row", "encode_rows"]
 

@@ -25,9 +25,9 @@ from rayft.actors.rpc.dial import dial
 from rayft.actors.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
 from rayft.actors.server.worker import Worker
 from rayft.actors.storage.disk import FileDisk
-from rayft.graph.storage.copies import COPIES
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
-from rayft.graph.storage.stored.values import DECODED
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.cells.stored_values import DECODED
 
 __all__ = ["ReaderActor"]
 

@@ -4,7 +4,7 @@ A graph holds in memory what was written since the last checkpoint, so one is ta
 used up a part of the room that was left.
 
 Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
-compacts (``graph/storage/compaction.py``). The log since the last snapshot is in memory, so a
+compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so a
 snapshot is taken when the log is large for the limit, or when large writes have ended. What is
 freed by either stays with the process until the pool returns it (``execution/memory_pool.py``).
 
@@ -31,11 +31,11 @@ from rayft.actors.server.threads import MachineThread
 from rayft.actors.storage.checkpoint import StoredGraph
 from rayft.actors.storage.damage import DamageError
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.compaction import compact, takes_long
-from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells.stored_values import DECODED
 from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.values import DECODED
+from rayft.graph.storage.writes.compaction import compact, takes_long
 
 __all__ = ["Reclaimer", "servers_on_host"]
 

@@ -53,7 +53,7 @@ from rayft.actors.storage.data_directory import DataDirectory, removed_text
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.graph import procedure_library  # noqa: F401  # now: an upgrade may replace its files
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 
 __all__ = ["ServerProcess"]
 

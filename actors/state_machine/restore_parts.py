@@ -20,9 +20,9 @@ from rayft.actors.storage.packed_blocks import split_records
 from rayft.actors.storage.roots import ChangedRoots, Roots
 from rayft.actors.storage.uploaded_blocks import UPLOAD, UploadedBlocks
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Source
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Source
 from rayft.graph.storage.stored.roots import Lender, open_root
 
 __all__ = ["BLOCKS_MAGIC", "CHECKPOINT_BYTES", "RestoreParts"]

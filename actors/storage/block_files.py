@@ -1,6 +1,6 @@
 """Files of blocks: written once, never changed, and mapped into memory.
 
-A *block* is a piece of a graph (``graph/storage/stored/blocks.py``). Its name is a hash of its
+A *block* is a piece of a graph (``graph/storage/base/blocks.py``). Its name is a hash of its
 bytes, so the name is also its checksum, and equal blocks are stored once. A file holds nothing but
 blocks, each at a multiple of ``ALIGNMENT``. A table (``block_table.py``) says where they are.
 """
@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from typing import TypeAlias
 
 from rayft.actors.storage.disk import AppendFile, Disk
-from rayft.graph.storage.stored.blocks import block_name
+from rayft.graph.storage.base.blocks import block_name
 
 __all__ = [
     "SYNC_BYTES",

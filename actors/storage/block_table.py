@@ -21,8 +21,8 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.actors.storage.block_files import Place, padded
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.stored.blocks import NAME_BYTES, block_name
+from rayft.graph.storage.base.blocks import NAME_BYTES, block_name
+from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["ROW", "BlockTable", "Row", "Settled", "decode_rows", "encode_rows"]
 

@@ -1,6 +1,6 @@
 """The upper blocks of a checkpoint, which say what graphs and databases it has.
 
-A checkpoint is one tree of blocks (``graph/storage/stored/blocks.py``). Its top lists *pages*, so
+A checkpoint is one tree of blocks (``graph/storage/base/blocks.py``). Its top lists *pages*, so
 that a change of one database among thousands writes one page:
 
 * A page of graphs is a directory. It lists the tops of the graphs whose numbers are in one range.
@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 
 from msgspec import json
 
-from rayft.graph.storage.stored.blocks import Directory, Listing, Sink, Source, put
+from rayft.graph.storage.base.blocks import Directory, Listing, Sink, Source, put
 
 __all__ = ["Catalog"]
 

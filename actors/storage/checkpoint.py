@@ -25,10 +25,10 @@ from rayft.actors.storage.block_table import BlockTable, Row, Settled, decode_ro
 from rayft.actors.storage.catalog import Catalog
 from rayft.actors.storage.roots import StoredRoots
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.index.upkeep import Saved
+from rayft.graph.storage.base.blocks import NAME_BYTES, Shared
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import NAME_BYTES, Shared
 from rayft.graph.storage.stored.roots import VERSION, Lender, open_root, version_of
+from rayft.graph.storage.writes.index_upkeep import Saved
 
 __all__ = ["Checkpoint", "Manifest", "SavedOf", "StoredGraph", "StoredGraphs"]
 

@@ -31,7 +31,7 @@ from rayft.actors.storage.checkpoint import Checkpoint, Manifest
 from rayft.actors.storage.damage import placeholder
 from rayft.actors.storage.merging import blocks_to_move, files_to_empty
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.stored.blocks import block_name
+from rayft.graph.storage.base.blocks import block_name
 
 __all__ = ["MAGIC", "PREFIX", "BlockReceiver", "Outgoing", "sent_bytes"]
 

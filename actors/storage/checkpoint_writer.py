@@ -31,8 +31,8 @@ from rayft.actors.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
 from rayft.actors.storage.uploaded_blocks import UploadedBlocks
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Directory, MendingSink, Steps
 from rayft.graph.storage.stored.roots import write_root
 
 __all__ = ["CheckpointWriter", "Written"]

@@ -31,9 +31,9 @@ from rayft.actors.storage.disk import DIRECTORY_MODE, FILE_MODE
 from rayft.actors.storage.snapshot_file import FileReader, file_pieces
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.neighbours import SavedNeighbours, Space
-from rayft.graph.storage.index.upkeep import Saved
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.storage.writes.index_upkeep import Saved
 
 __all__ = ["NeighbourFiles"]
 

@@ -4,7 +4,7 @@ Each block is one *record*::
 
     name 24 bytes | size of the block u32 | length of the frame u32 | a Zstandard frame
 
-The name is a hash of the block (``graph/storage/stored/blocks.py``), so a record needs no checksum.
+The name is a hash of the block (``graph/storage/base/blocks.py``), so a record needs no checksum.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from typing import NamedTuple
 import zstandard
 
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import NAME_BYTES, block_name
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import NAME_BYTES, block_name
 from rayft.graph.storage.stored.roots import VERSION, write_root
 
 __all__ = ["BlockPacker", "PackedBlock", "RecordSplitter", "split_names", "split_records"]

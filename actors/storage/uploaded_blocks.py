@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from rayft.actors.storage.packed_blocks import PackedBlock
+from rayft.graph.storage.base.blocks import Block, Directory, Extent, Listing, Sink, Source, Steps
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Block, Directory, Extent, Listing, Sink, Source, Steps
 from rayft.graph.storage.stored.roots import Lender, open_root, version_of
 
 __all__ = ["UPLOAD", "UploadedBlocks"]

@@ -32,7 +32,7 @@ from rayft.actors.transfer.id_table import NOWHERE
 from rayft.actors.transfer.typed_lists import list_text
 from rayft.actors.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 from rayft.graph.cypher.literals import quoted_name
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.number_vectors import NumberVector
 from rayft.graph.values.vector import IntArray
 

@@ -32,7 +32,7 @@ from rayft.actors.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.transfer.unfinished import forget
 from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.distinct import without
+from rayft.graph.storage.base.distinct import without
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray

@@ -16,7 +16,7 @@ import numpy.typing as npt
 from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph, PositionArray, Rows
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["core_numbers", "numbered", "strong", "topological_order", "weak"]
 

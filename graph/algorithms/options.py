@@ -16,8 +16,8 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.algorithms.projection import Graph
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.references import NodeRef, RelationshipRef
 
 __all__ = ["Option", "positions_of", "read_options"]
 

@@ -19,7 +19,7 @@ import numpy.typing as npt
 from rayft.graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Paths", "breadth_first", "depth_first", "shortest_paths"]

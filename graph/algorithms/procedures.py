@@ -30,7 +30,7 @@ from rayft.graph.algorithms.projection import Graph, project
 from rayft.graph.algorithms.vectors import vector_procedures
 from rayft.graph.cypher.analysis.kinds import SUBGRAPH
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.cypher.runtime.references import PathRef
+from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
 __all__ = ["algorithm_procedures", "column_vector"]

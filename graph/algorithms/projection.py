@@ -22,7 +22,7 @@ import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [

@@ -24,7 +24,7 @@ from rayft.graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph, 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.adjacency import spans
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["betweenness", "closeness", "degree", "pagerank"]
 

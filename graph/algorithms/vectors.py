@@ -13,8 +13,8 @@ import numpy as np
 
 from rayft.graph.algorithms.projection import FloatArray, project
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.cypher.runtime.references import NodeRef
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.references import NodeRef
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["vector_procedures"]

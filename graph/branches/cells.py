@@ -13,14 +13,14 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.value_codec import encode_value
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CellChunk, Chunked
+from rayft.graph.storage.cells.columns import STRING, Column, Heap
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, SparseChunk
 from rayft.graph.storage.cells.tables import CellTable, by_name
-from rayft.graph.storage.chunked import CHUNK_BITS, CellChunk, Chunked
-from rayft.graph.storage.columns import STRING, Column, Heap
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.value_codec import encode_value
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Check", "changed_cells", "changed_names", "same_values"]

@@ -16,10 +16,10 @@ import numpy as np
 from rayft.graph.branches.cells import Check, changed_cells, changed_names, same_values
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.schema import ConstraintInfo, IndexInfo
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.value_codec import encode_value
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 

@@ -43,7 +43,7 @@ from rayft.graph.branches.diff import (
 from rayft.graph.branches.visible_changes import VisibleChanges
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.schema import ConstraintInfo, ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet

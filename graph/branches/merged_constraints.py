@@ -27,9 +27,9 @@ from rayft.graph.branches.conflicts import Conflict, Reason, Side
 from rayft.graph.branches.copies import copy_relationships
 from rayft.graph.branches.diff import Diff, diff, pages, rules_of
 from rayft.graph.branches.merge import Merge, Winner, drop_rule, merge
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.property_types import first_of_other_type
 from rayft.graph.storage.index.ranges import complete
-from rayft.graph.storage.property_types import first_of_other_type
 from rayft.graph.storage.schema import NODE, TYPE, UNIQUE, ConstraintInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet

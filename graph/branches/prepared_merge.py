@@ -3,7 +3,7 @@
 Its write sets are still right if the parent has changed none of their entities, and not its schema.
 In the log they come behind those writes. To apply a large merge to the newer parent would take as
 long again. So the parent's own changes, which are few, are applied to the merged root instead, as
-for any long write (``storage/writes/branch.py``).
+for any long write (``storage/branch.py``).
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ import numpy as np
 
 from rayft.graph.branches.merge import merge
 from rayft.graph.errors import LimitError
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes.branch import Branch
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, opposite
 from rayft.graph.values.vector import IntArray
 

@@ -9,10 +9,10 @@ import numpy as np
 
 from rayft.graph.branches.diff import diff, pages
 from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES
 from rayft.graph.storage.cells.tables import CellTable
-from rayft.graph.storage.chunked import Chunked
-from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.schema import NODE, IndexInfo
 from rayft.graph.storage.store import Root

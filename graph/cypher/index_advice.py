@@ -22,7 +22,7 @@ from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.prepared import Shape
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.syntax import Query
-from rayft.graph.storage.keys import key_of
+from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.schema import RANGE, TEXT
 from rayft.graph.storage.store import Root
 

@@ -21,7 +21,7 @@ from rayft.graph.gds.configuration import choice, option, refusal
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.results import NodeResult, PairResult, PathResult, Result
 from rayft.graph.gds.run import WEIGHT, Run
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["GDS_ALGORITHMS", "GdsAlgorithm", "similarity_properties"]
 

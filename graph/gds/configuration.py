@@ -11,8 +11,8 @@ from difflib import get_close_matches
 from typing import Any
 
 from rayft.graph.algorithms.options import Option
-from rayft.graph.cypher.runtime.references import NodeRef
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.values.references import NodeRef
 
 __all__ = [
     "COMMON",

@@ -9,7 +9,6 @@ import numpy as np
 
 from rayft.graph.algorithms.options import Option
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.gds import catalog
 from rayft.graph.gds.configuration import (
     COMMON,
@@ -29,6 +28,7 @@ from rayft.graph.gds.projection import ALL, PROPERTY, TYPE, Projection, type_par
 from rayft.graph.gds.results import MUTATED, check_new_type, chunks_of
 from rayft.graph.gds.tables import CATALOG, DATABASE, Rows, procedure
 from rayft.graph.gds.writing import check_writable, write_node_property, write_relationships
+from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk, Vector
 
 __all__ = ["CONTENT_PROCEDURES"]

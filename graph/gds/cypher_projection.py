@@ -18,7 +18,6 @@ from rayft.graph.cypher.apoc.support.statements import run_statement
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.statement_writer import map_of
-from rayft.graph.cypher.runtime.references import NodeRef, boxed, objects, tighten
 from rayft.graph.gds.catalog import UserCatalog
 from rayft.graph.gds.configuration import (
     COMMON,
@@ -36,7 +35,8 @@ from rayft.graph.gds.names import PROJECT
 from rayft.graph.gds.node_values import ValuesBuilder
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.projection import ALL, Relationships
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.values.references import NodeRef, boxed, objects, tighten
 from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 
 __all__ = ["ProjectAggregate", "project_by_queries"]

@@ -9,8 +9,6 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.cypher.runtime.references import boxed
-from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.gds import catalog
 from rayft.graph.gds.configuration import refusal, shown
 from rayft.graph.gds.node_values import ValuesBuilder
@@ -22,6 +20,8 @@ from rayft.graph.gds.projection import (
     property_part,
     type_part,
 )
+from rayft.graph.values.references import boxed
+from rayft.graph.values.semantics import type_name
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["AGGREGATIONS", "Draft", "aggregated", "relationship_values"]

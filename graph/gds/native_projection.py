@@ -34,7 +34,7 @@ from rayft.graph.gds.names import PROJECT
 from rayft.graph.gds.node_values import ValuesBuilder
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.projection import ALL, Relationships
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import CHUNK_ROWS
 
 __all__ = ["counts_of", "native_configuration", "project"]

@@ -13,11 +13,11 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.cypher.runtime.references import boxed, objects
-from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.parts import Array, Part
 from rayft.graph.values.number_vectors import NumberVector
+from rayft.graph.values.references import boxed, objects
+from rayft.graph.values.semantics import type_name
 from rayft.graph.values.vector import CHUNK_ROWS, Kind, Vector
 
 __all__ = [

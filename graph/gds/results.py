@@ -15,7 +15,6 @@ import numpy as np
 from rayft.graph.algorithms.options import Option
 from rayft.graph.cypher.apoc.creation import virtual_relationship_of
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, objects
 from rayft.graph.gds.configuration import Configuration, option, refusal
 from rayft.graph.gds.node_values import as_vector, pieces
 from rayft.graph.gds.parts import Array
@@ -27,6 +26,7 @@ from rayft.graph.gds.projection import (
     type_part,
 )
 from rayft.graph.gds.writing import write_node_property, write_relationships
+from rayft.graph.values.references import NodeRef, PathRef, objects
 from rayft.graph.values.vector import Chunk
 
 __all__ = [

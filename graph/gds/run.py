@@ -12,11 +12,11 @@ from rayft.graph.algorithms.catalogue import ALGORITHMS, Columns, Job, Runner, r
 from rayft.graph.algorithms.options import read_options
 from rayft.graph.algorithms.projection import BOTH, OUT, Graph
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import NodeRef
 from rayft.graph.gds.configuration import Configuration, refusal
 from rayft.graph.gds.node_values import is_present
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.projection import Selection
+from rayft.graph.values.references import NodeRef
 
 __all__ = ["WEIGHT", "Run", "job_options"]
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.cypher.runtime.references import tighten
+from rayft.graph.values.references import tighten
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["CATALOG", "DATABASE", "Rows", "procedure", "readable_size"]

@@ -16,9 +16,9 @@ from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.node_values import as_vector, is_present, pieces
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.projection import Projection
+from rayft.graph.storage.entity_changes import NewNode
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet
-from rayft.graph.storage.writes.entity_changes import NewNode
 
 __all__ = [
     "check_writable",

@@ -13,7 +13,7 @@ from typing import Any, cast
 import numpy as np
 
 from rayft.graph.restricted.view import RestrictedRoot
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray

@@ -1,4 +1,4 @@
-"""Index lookups of a restricted view, with the meaning of those in ``storage/index/reads.py``.
+"""Index lookups of a restricted view, with the meaning of those in ``storage/reading/indexes.py``.
 
 The root's index is asked, and an entry counts if its entity and all its values are visible. So an
 index never finds an entity by a hidden value, and never sorts by one.
@@ -17,13 +17,13 @@ from neo4j.spatial import Point
 
 from rayft.graph.restricted.reads import RestrictedReads, pages
 from rayft.graph.restricted.texts import visible_texts
+from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
-from rayft.graph.storage.keys import Key
+from rayft.graph.storage.overlay import NeedsRootError
 from rayft.graph.storage.schema import NODE, RANGE, SEARCHED, ConstraintInfo, IndexInfo
-from rayft.graph.storage.single.overlay import NeedsRootError
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["RestrictedIndexReads"]

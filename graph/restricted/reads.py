@@ -1,4 +1,4 @@
-"""The vectorized reads of a restricted view, with the meaning of those in ``storage/reads.py``.
+"""The vectorized reads of a restricted view, with the meaning of those in ``storage/reading/bulk.py``.
 
 Each asks the root, and takes out what is hidden. A hidden entity behaves like a deleted one, and a
 hidden property like one that is not there. Counts are exact, and so take a scan.
@@ -16,7 +16,7 @@ import numpy as np
 
 from rayft.graph.errors import GraphError
 from rayft.graph.restricted.writes import CheckedWrites
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import relationship_element_id
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector

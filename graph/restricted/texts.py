@@ -13,9 +13,9 @@ import numpy as np
 
 from rayft.graph.errors import too_large
 from rayft.graph.restricted.visibility import Visibility
-from rayft.graph.storage.index.upkeep import members_of
 from rayft.graph.storage.index.words import Field, FulltextIndex
 from rayft.graph.storage.schema import EVERY, NODE
+from rayft.graph.storage.writes.index_upkeep import members_of
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["visible_texts"]

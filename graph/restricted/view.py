@@ -28,8 +28,8 @@ from rayft.graph.restricted.rules import ReadRules
 from rayft.graph.restricted.visibility import Test
 from rayft.graph.restricted.writes import CheckedWrites
 from rayft.graph.storage.adjacency import Incident
-from rayft.graph.storage.single.overlay import NeedsRootError
-from rayft.graph.storage.single.reads import Connector, Expander
+from rayft.graph.storage.overlay import NeedsRootError
+from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.store import Root
 
 __all__ = ["SHARED", "RestrictedRoot", "restricted", "rules_by_names", "stored_root"]

@@ -17,9 +17,9 @@ import numpy as np
 
 from rayft.graph.privileges import Rule
 from rayft.graph.restricted.rules import ReadRules
-from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.chunked import Epoch, pieces
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.cells.bitmaps import Bitmap
+from rayft.graph.storage.cells.chunked import Epoch, pieces
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet

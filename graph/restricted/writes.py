@@ -16,11 +16,11 @@ from rayft.graph.errors import ConflictError, ConnectedNodeError, ConstraintErro
 from rayft.graph.privileges import Action, Restrictions
 from rayft.graph.restricted.rules import read_rules
 from rayft.graph.restricted.visibility import Visibility
+from rayft.graph.storage import entity_changes as e
 from rayft.graph.storage import write_set as w
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.schema import NODE
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.writes import entity_changes as e
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["CheckedWrites", "forbidden"]

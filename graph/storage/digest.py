@@ -30,19 +30,19 @@ from typing import Any, Protocol
 
 import numpy as np
 
-from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.base.value_codec import write_value
+from rayft.graph.storage.cells.bitmaps import Bitmap
+from rayft.graph.storage.cells.chunked import CHUNK_IDS, Arrays, CellChunk, Chunked
+from rayft.graph.storage.cells.columns import OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.labels import Labels
 from rayft.graph.storage.cells.portions import PORTION_BYTES, peeked, sizes_of
+from rayft.graph.storage.cells.relationships import DEAD
 from rayft.graph.storage.cells.sparse_chunks import SparseChunk
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import TagArray
-from rayft.graph.storage.chunked import CHUNK_IDS, Arrays, CellChunk, Chunked
-from rayft.graph.storage.columns import OBJECT, STRING, TAGS, Column
-from rayft.graph.storage.reads import Reads
-from rayft.graph.storage.relationships import DEAD
+from rayft.graph.storage.reading.bulk import Reads
 from rayft.graph.storage.schema import SEARCHED
-from rayft.graph.storage.value_codec import write_value
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["DIGEST_BYTES", "SCRUB_TURNS", "digest", "quick_digest"]

@@ -36,7 +36,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from rayft.graph.errors import SchemaError
-from rayft.graph.storage.layered import forked
+from rayft.graph.storage.base.forked_dict import forked
 
 if TYPE_CHECKING:
     from rayft.graph.storage.index.entries import Index

@@ -45,22 +45,21 @@ import zstandard
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
-from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
+from rayft.graph.storage.cells.bitmaps import Bitmap
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Chunked, Epoch
+from rayft.graph.storage.cells.columns import NULL, OBJECT, STRING, TAGS, Column
 from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.portions import portions, sizes_of
 from rayft.graph.storage.cells.properties import Properties
+from rayft.graph.storage.cells.relationships import DEAD
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import DENSE_CELLS_MIN, by_name
 from rayft.graph.storage.cells.tagged_cells import TagArray, TaggedCells
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, Chunked, Epoch
-from rayft.graph.storage.columns import NULL, OBJECT, STRING, TAGS, Column
-from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.upkeep import Saved, build_index, range_entries
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
-from rayft.graph.storage.relationships import DEAD
 from rayft.graph.storage.schema import (
     LABEL,
     NODE,
@@ -73,6 +72,7 @@ from rayft.graph.storage.schema import (
 )
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import Reader, write_options, write_vector
+from rayft.graph.storage.writes.index_upkeep import Saved, build_index, range_entries
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["VERSION", "describe", "described", "read_snapshot", "write_snapshot"]

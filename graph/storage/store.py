@@ -20,10 +20,10 @@ from __future__ import annotations
 
 import threading
 
-from rayft.graph.storage.constraints import check_required
-from rayft.graph.storage.single.reads import SingleReads
+from rayft.graph.storage.reading.single import SingleReads
 from rayft.graph.storage.write_set import Counters, WriteSet
 from rayft.graph.storage.writes.apply import apply
+from rayft.graph.storage.writes.constraints import check_required
 from rayft.graph.storage.writes.entity_checks import have_required_properties
 from rayft.graph.storage.writes.validate import check_connected
 

@@ -30,11 +30,9 @@ from rayft.graph.limits import (
     VALUE_BYTES_MAX,
     WRITE_SET_OPERATIONS_MAX,
 )
-from rayft.graph.storage.distinct import distinct, without
-from rayft.graph.storage.keys import property_value
-from rayft.graph.storage.projections import CatalogChange
-from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
-from rayft.graph.storage.writes.entity_changes import (
+from rayft.graph.storage.base.distinct import distinct, without
+from rayft.graph.storage.base.keys import property_value
+from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
     EntityChange,
     LabelAdded,
@@ -46,6 +44,8 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
+from rayft.graph.storage.projections import CatalogChange
+from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [

@@ -30,6 +30,18 @@ import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
+from rayft.graph.storage.base.value_codec import read_value, write_value
+from rayft.graph.storage.entity_changes import (
+    ENTITY_CHANGES,
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 from rayft.graph.storage.projections import CatalogChange
 from rayft.graph.storage.schema import (
     LABEL,
@@ -41,7 +53,6 @@ from rayft.graph.storage.schema import (
     IndexSpec,
     Options,
 )
-from rayft.graph.storage.value_codec import read_value, write_value
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateConstraint,
@@ -57,17 +68,6 @@ from rayft.graph.storage.write_set import (
     SetNodeProperty,
     SetRelationshipProperty,
     WriteSet,
-)
-from rayft.graph.storage.writes.entity_changes import (
-    ENTITY_CHANGES,
-    LabelAdded,
-    LabelRemoved,
-    NewNode,
-    NewRelationship,
-    NodeDeleted,
-    NodeValue,
-    RelationshipDeleted,
-    RelationshipValue,
 )
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 

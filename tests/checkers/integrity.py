@@ -26,11 +26,11 @@ import numpy as np
 from neo4j.spatial import Point
 
 from rayft.graph.errors import RequiredPropertyError
-from rayft.graph.storage.constraints import check_values
+from rayft.graph.storage.base.keys import Key, key_of
 from rayft.graph.storage.index.ranges import RangeShape
-from rayft.graph.storage.keys import Key, key_of
 from rayft.graph.storage.schema import POINT, SEARCHED, TEXT
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.constraints import check_values
 from rayft.graph.values.vector import IntArray
 from tests.checkers.history import Verdict, verdict
 

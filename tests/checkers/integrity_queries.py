@@ -17,7 +17,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from rayft.graph.storage.keys import Key
+from rayft.graph.storage.base.keys import Key
 from tests.checkers.history import Verdict, verdict
 from tests.checkers.integrity import tuple_key
 

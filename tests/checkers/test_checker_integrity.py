@@ -11,8 +11,8 @@ import pytest
 from neo4j.time import DateTime
 
 from rayft.graph.engine import Engine, Transaction
-from rayft.graph.storage.index.upkeep import enter_new
 from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.writes.index_upkeep import enter_new
 from tests.checkers.integrity import check_integrity
 from tests.checkers.integrity_queries import Run, check_integrity_by_queries
 

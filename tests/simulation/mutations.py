@@ -56,12 +56,12 @@ from rayft.actors.storage.checkpoint_writer import CheckpointWriter
 from rayft.actors.storage.snapshots import SnapshotMeta
 from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.read_set import ReadSet
+from rayft.graph.storage.branch import Branch
+from rayft.graph.storage.entity_changes import RelationshipDeleted
 from rayft.graph.storage.state import RootState as Pieces
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
-from rayft.graph.storage.writes.branch import Branch
-from rayft.graph.storage.writes.entity_changes import RelationshipDeleted
 from tests.simulation import lock_mutations
 from tests.simulation.process import Process
 from tests.simulation.simulation import (

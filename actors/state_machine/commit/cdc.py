@@ -27,7 +27,7 @@ from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.procedures.cdc_procedures import identifier
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.cdc.change_capture import captured
+from rayft.graph.storage.capture.change_capture import captured
 from rayft.graph.storage.cdc.change_log import OFF, LogSettings
 from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root

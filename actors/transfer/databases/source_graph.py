@@ -29,8 +29,8 @@ from rayft.actors.transfer.entity_batches import Batch, batches_of
 from rayft.actors.transfer.exporter import one_state
 from rayft.graph.cypher.literals import CONTROLS, cypher_name
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.keys import property_value
-from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.storage.base.keys import property_value
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
 
 __all__ = ["Counts", "SourceGraph", "count_graph"]
 

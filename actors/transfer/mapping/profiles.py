@@ -21,7 +21,7 @@ from rayft.actors.transfer.mapping.options import NODES, NamedTable, Options, co
 from rayft.actors.transfer.tables.csv_blocks import Block, joined, take_records
 from rayft.actors.transfer.tables.csv_columns import NATIVE, Column, parse_header
 from rayft.actors.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Profile"]

@@ -38,7 +38,7 @@ from rayft.actors.transfer.mapping.targets import (
     judge_foreign_key,
 )
 from rayft.actors.transfer.tables.table import Table
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["Proposal", "propose"]
 

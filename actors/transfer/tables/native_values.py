@@ -10,7 +10,7 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.actors.data_frames.arrow_values import decimal_value
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.keys import property_value
+from rayft.graph.storage.base.keys import property_value
 
 __all__ = ["PLAIN_TYPES", "native_value"]
 

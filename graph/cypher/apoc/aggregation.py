@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from rayft.graph.cypher.apoc.support.definition import Namespace
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import order_key
-from rayft.graph.storage.sorting import sorted_in_pieces
+from rayft.graph.storage.base.sorting import sorted_in_pieces
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.semantics import order_key
 
 __all__ = ["AGGREGATION"]
 

@@ -14,7 +14,7 @@ from rayft.graph.cypher.apoc.paths import between
 from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.support.selection import nodes_of, steps_of
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
+from rayft.graph.values.references import PathRef, RelationshipRef
 
 __all__ = ["ALGORITHMS"]
 

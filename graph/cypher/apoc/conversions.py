@@ -17,9 +17,9 @@ from rayft.graph.cypher.apoc.support.values import check_chars, properties_from,
 from rayft.graph.cypher.expressions.basic import type_names
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import crs_name
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.semantics import crs_name
 
 __all__ = ["CONVERSIONS", "from_json", "json_text", "json_value"]
 

@@ -19,8 +19,8 @@ from rayft.graph.cypher.apoc.support.values import properties_from
 from rayft.graph.cypher.expressions.basic import type_names
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import NodeRef, RelationshipRef
 
 __all__ = ["ENTITIES"]
 

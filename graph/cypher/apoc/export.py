@@ -19,8 +19,8 @@ from rayft.graph.cypher.apoc.support.statements import prepare_statement, rows_o
 from rayft.graph.cypher.apoc.support.values import check_chars, properties_from, text_of
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.errors import CypherError
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 
 __all__ = ["EXPORT"]
 

@@ -15,8 +15,8 @@ from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.support.selection import ids_of
 from rayft.graph.cypher.apoc.support.values import identity
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef
-from rayft.graph.cypher.runtime.semantics import order_key
+from rayft.graph.values.references import NodeRef, PathRef
+from rayft.graph.values.semantics import order_key
 
 __all__ = ["GROUPING"]
 

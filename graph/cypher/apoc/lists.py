@@ -22,9 +22,9 @@ from rayft.graph.cypher.apoc.support.values import (
 )
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import compare, order_key
-from rayft.graph.storage.sorting import sorted_in_pieces
+from rayft.graph.storage.base.sorting import sorted_in_pieces
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.semantics import compare, order_key
 
 __all__ = ["LISTS"]
 

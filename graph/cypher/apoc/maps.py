@@ -15,7 +15,7 @@ from rayft.graph.cypher.apoc.support.values import (
     text_of,
 )
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef
+from rayft.graph.values.references import NodeRef
 
 __all__ = ["MAPS"]
 

@@ -17,10 +17,10 @@ from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.texts import camel_case
 from rayft.graph.cypher.operators.merge import index_for, row_keys
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import NAN_KEY, group_key
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.semantics import NAN_KEY, group_key
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["MERGING"]

@@ -10,8 +10,8 @@ from rayft.graph.cypher.apoc.support.expansion import Expansion, expand
 from rayft.graph.cypher.apoc.support.selection import ids_of, nodes_of
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 
 __all__ = ["PATHS"]
 

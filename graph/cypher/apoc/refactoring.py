@@ -13,8 +13,8 @@ from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.support.selection import ids_of, nodes_of, relationships_of
 from rayft.graph.cypher.apoc.support.values import identity, text_of
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.errors import GraphError
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 
 __all__ = ["REFACTORING", "MergeOptions", "attached_links"]
 

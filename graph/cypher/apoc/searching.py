@@ -10,7 +10,7 @@ from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.support.statements import run_statement
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import NodeRef
+from rayft.graph.values.references import NodeRef
 
 __all__ = ["SEARCHING"]
 

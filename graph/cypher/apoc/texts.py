@@ -19,11 +19,11 @@ from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.support.formatting import formatted
 from rayft.graph.cypher.apoc.support.values import check_chars, properties_from, text_of
 from rayft.graph.cypher.expressions.basic import type_names
-from rayft.graph.cypher.expressions.regex_matching import JavaPattern
 from rayft.graph.cypher.literals import cypher_name
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
 from rayft.graph.errors import LimitError
+from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.regex_matching import JavaPattern
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["TEXTS", "camel_case"]

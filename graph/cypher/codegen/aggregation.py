@@ -31,7 +31,7 @@ from rayft.graph.cypher.functions.aggregates import (
     CountAggregate,
     make_aggregate,
 )
-from rayft.graph.cypher.runtime.semantics import group_key
+from rayft.graph.values.semantics import group_key
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]

@@ -7,7 +7,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.runtime.references import tighten
+from rayft.graph.values.references import tighten
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["chunk_of"]

@@ -19,7 +19,7 @@ from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.compiler import compile_with_columns, walk
 from rayft.graph.cypher.operators.base import Execution, Operator
 from rayft.graph.cypher.rules.steps import writes
-from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import CHUNK_ROWS, Kind
 
 __all__ = ["embedded"]

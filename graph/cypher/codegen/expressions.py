@@ -35,11 +35,11 @@ from rayft.graph.cypher.expressions.lambdas import quantify
 from rayft.graph.cypher.expressions.regex import matches_regex
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Compiled, Scope
-from rayft.graph.cypher.runtime.references import boxed
-from rayft.graph.cypher.runtime.semantics import as_list, equals
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN, SCALAR_OPERATORS, negate
 from rayft.graph.cypher.runtime.value_types import conforms
 from rayft.graph.cypher.syntax.trees import variables_in, walk
+from rayft.graph.values.references import boxed
+from rayft.graph.values.semantics import as_list, equals
 from rayft.graph.values.vector import Kind
 
 __all__ = ["condition", "evaluate", "evaluate_boxed", "is_volatile"]

@@ -19,10 +19,10 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.expressions import evaluate
 from rayft.graph.cypher.codegen.generator import ENTITIES, Buffer, Enclosing, Generator, Row
 from rayft.graph.cypher.codegen.rows import row_count
-from rayft.graph.cypher.runtime.references import Work
-from rayft.graph.cypher.runtime.semantics import order_key
 from rayft.graph.cypher.syntax import Expression, Literal, MapProjection, Property, Variable
 from rayft.graph.cypher.syntax.trees import variables_in
+from rayft.graph.values.references import Work
+from rayft.graph.values.semantics import order_key
 
 __all__ = ["PRODUCERS"]
 

@@ -19,10 +19,10 @@ from rayft.graph.cypher.codegen.shortest import shortest_path
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.rows import path_through
-from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
 from rayft.graph.cypher.syntax import Expression, Literal, PathMode
 from rayft.graph.cypher.syntax.trees import variables_in
-from rayft.graph.storage.single.reads import OPPOSITE
+from rayft.graph.storage.reading.single import OPPOSITE
+from rayft.graph.values.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]

@@ -24,7 +24,7 @@ from rayft.graph.cypher.effects import has_state
 from rayft.graph.cypher.operators.base import Execution, pick
 from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.statement_writer import writer_of
-from rayft.graph.storage.single.overlay import Overlay
+from rayft.graph.storage.overlay import Overlay
 from rayft.graph.values.vector import Chunk, Kind
 
 __all__ = ["run_piece"]

@@ -24,7 +24,7 @@ from rayft.graph.cypher.procedures.procedures import Procedures
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.single.overlay import NeedsRootError
+from rayft.graph.storage.overlay import NeedsRootError
 
 __all__ = ["ADAPTIVE", "ALWAYS", "GIVEN_UP", "NEVER", "Generated", "Policy", "break_even_steps"]
 

@@ -12,8 +12,8 @@ from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator,
 from rayft.graph.cypher.codegen.run import FallbackError
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.rows import unwound
-from rayft.graph.cypher.runtime.semantics import OWN_GROUP_KEYS, group_key
 from rayft.graph.cypher.syntax import Expression, FunctionCall
+from rayft.graph.values.semantics import OWN_GROUP_KEYS, group_key
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS", "grouping_key", "row_count"]

@@ -19,8 +19,8 @@ from neo4j.time import DateTime
 from rayft.graph.cypher.expressions.basic import property_of
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context, large_bytes
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, Work
 from rayft.graph.values import Path
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work
 from rayft.graph.values.temporal.wide_dates import WideDate, refuse_wide
 
 __all__ = ["FIRST_STEPS", "FallbackError", "Run", "fall_back"]

@@ -13,9 +13,9 @@ from rayft.graph.cypher.codegen.run import Run
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.rows import stored_count
 from rayft.graph.cypher.operators.scans import denoted_id
-from rayft.graph.cypher.runtime.semantics import as_list
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.element_ids import node_number, relationship_number
+from rayft.graph.values.semantics import as_list
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]

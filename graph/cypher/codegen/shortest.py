@@ -11,9 +11,9 @@ from collections.abc import Collection
 from itertools import filterfalse
 
 from rayft.graph.cypher.codegen.run import Run
-from rayft.graph.cypher.runtime.references import PathRef
 from rayft.graph.storage.adjacency import Incident
-from rayft.graph.storage.single.reads import Expander
+from rayft.graph.storage.reading.single import Expander
+from rayft.graph.values.references import PathRef
 
 __all__ = ["shortest_path"]
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
+from rayft.graph.values.references import NodeRef, RelationshipRef
 
 __all__ = ["NotGeneratedError", "Source", "tuple_of"]
 

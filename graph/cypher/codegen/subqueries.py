@@ -16,9 +16,9 @@ from rayft.graph.cypher.codegen.generator import Buffer, Enclosing, Generator, R
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.expressions import is_element_id
 from rayft.graph.cypher.rules.steps import writes
-from rayft.graph.cypher.runtime.references import Work
-from rayft.graph.cypher.runtime.semantics import equals, group_key
 from rayft.graph.cypher.syntax import Expression
+from rayft.graph.values.references import Work
+from rayft.graph.values.semantics import equals, group_key
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]

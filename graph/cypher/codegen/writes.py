@@ -20,8 +20,8 @@ from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.create import one_type
 from rayft.graph.cypher.operators.statement_writer import map_of
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.cypher.syntax import Expression
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PRODUCERS"]

@@ -25,9 +25,9 @@ from rayft.graph.cypher.runtime.evaluation import (
     counted,
     without_operands,
 )
-from rayft.graph.cypher.runtime.references import boxed, objects, plain_texts, tighten
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.references import boxed, objects, plain_texts, tighten
 from rayft.graph.values.temporal.vector_arithmetic import moved
 from rayft.graph.values.temporal.vector_fields import cell_operands
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector

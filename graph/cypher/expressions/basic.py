@@ -13,7 +13,6 @@ from typing import Any
 import numpy as np
 from neo4j.spatial import Point, WGS84Point
 
-from rayft.graph.cypher.runtime import semantics
 from rayft.graph.cypher.runtime.evaluation import (
     REQUEST_COLUMN,
     Compiled,
@@ -24,10 +23,10 @@ from rayft.graph.cypher.runtime.evaluation import (
     one_row,
     with_nulls,
 )
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
-from rayft.graph.storage.value_codes import Coded
-from rayft.graph.values import Node, Relationship
+from rayft.graph.storage.cells.value_codes import Coded
+from rayft.graph.values import Node, Relationship, semantics
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
 from rayft.graph.values.temporal import values
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.temporal.vector_fields import component_vector

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted, without_operands
-from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk, Vector
 
 __all__ = ["CallNode"]

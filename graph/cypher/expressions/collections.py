@@ -9,7 +9,6 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.expressions.basic import property_of, property_vector
-from rayft.graph.cypher.runtime import semantics
 from rayft.graph.cypher.runtime.evaluation import (
     BinaryNode,
     Compiled,
@@ -18,9 +17,9 @@ from rayft.graph.cypher.runtime.evaluation import (
     counted,
     in_pieces,
 )
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, objects, tighten
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
-from rayft.graph.values import Node, Relationship
+from rayft.graph.values import Node, Relationship, semantics
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, objects, tighten
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = [

@@ -24,8 +24,8 @@ from rayft.graph.cypher.runtime.evaluation import (
     bool_vector,
     in_pieces,
 )
-from rayft.graph.cypher.runtime.references import boxed
-from rayft.graph.cypher.runtime.semantics import UNORDERED, compare, equals
+from rayft.graph.values.references import boxed
+from rayft.graph.values.semantics import UNORDERED, compare, equals
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
-from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.values.element_ids import node_number, relationship_number
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["NumbersAsked", "numbers_asked"]

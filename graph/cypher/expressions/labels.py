@@ -12,9 +12,7 @@ from typing import Any, Protocol
 
 import numpy as np
 
-from rayft.graph.cypher.runtime import semantics
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.cypher.syntax import (
     AnyLabel,
     DynamicLabels,
@@ -24,6 +22,8 @@ from rayft.graph.cypher.syntax import (
     NotLabel,
 )
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values import semantics
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["MatchesLabelsNode", "given_names", "rows_by_names"]

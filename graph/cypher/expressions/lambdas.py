@@ -24,8 +24,8 @@ from rayft.graph.cypher.runtime.evaluation import (
     large_bytes,
     narrow,
 )
-from rayft.graph.cypher.runtime.references import boxed, objects, tighten
-from rayft.graph.cypher.runtime.semantics import as_list
+from rayft.graph.values.references import boxed, objects, tighten
+from rayft.graph.values.semantics import as_list
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["ComprehensionNode", "OncePerRow", "QuantifierNode", "ReduceNode", "quantify"]

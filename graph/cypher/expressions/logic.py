@@ -12,7 +12,6 @@ from collections.abc import Sequence
 import numpy as np
 
 from rayft.graph.cypher.expressions.comparison import compare_vectors
-from rayft.graph.cypher.runtime import semantics
 from rayft.graph.cypher.runtime.evaluation import (
     CASE_COLUMN,
     BinaryNode,
@@ -22,8 +21,9 @@ from rayft.graph.cypher.runtime.evaluation import (
     narrow,
     scatter,
 )
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values import semantics
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [

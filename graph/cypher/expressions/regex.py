@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from rayft.graph.cypher.expressions.regex_matching import (
+from rayft.graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector
+from rayft.graph.values.references import boxed
+from rayft.graph.values.regex_matching import (
     JavaPattern,
     compile_pattern,
     invalid_pattern,
 )
-from rayft.graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["RegexNode", "matches_regex"]

@@ -11,9 +11,9 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context, bool_vector, in_pieces
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.cypher.runtime.value_types import conforms
 from rayft.graph.cypher.syntax import ValueType
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["IsNormalizedNode", "IsTypedNode"]

@@ -37,12 +37,12 @@ from rayft.graph.cypher.functions.aggregates_state import (
 from rayft.graph.cypher.functions.definition import argument_error, wrong_type
 from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.grouping import Grouper
-from rayft.graph.cypher.runtime.references import boxed, tighten
-from rayft.graph.cypher.runtime.semantics import group_key, order_key
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.gds.names import PROJECT
-from rayft.graph.storage.sorting import sorted_in_pieces
+from rayft.graph.storage.base.sorting import sorted_in_pieces
+from rayft.graph.values.references import boxed, tighten
+from rayft.graph.values.semantics import group_key, order_key
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import IntArray, Kind, Vector
 

@@ -28,9 +28,9 @@ from rayft.graph.cypher.functions.aggregates_state import (
 )
 from rayft.graph.cypher.functions.definition import wrong_type
 from rayft.graph.cypher.runtime.evaluation import Budget
-from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import NANOS_PER_SECOND
 from rayft.graph.values.vector import IntArray, Kind, Vector

@@ -9,7 +9,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.evaluation import Budget
-from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Aggregate", "AggregateState", "add_counts", "grown", "present"]

@@ -15,9 +15,9 @@ from dataclasses import dataclass
 from typing import Any, TypeVar
 
 from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
-from rayft.graph.cypher.runtime import semantics
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values import semantics
 from rayft.graph.values.vector import Vector
 
 __all__ = [

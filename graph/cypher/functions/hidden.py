@@ -9,8 +9,10 @@ from rayft.graph.cypher.functions.definition import Family, expect_list, wrong_t
 from rayft.graph.cypher.functions.entities import labels, relationship_type, start_node
 from rayft.graph.cypher.functions.scalar import to_string
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import (
+from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
+from rayft.graph.errors import CypherTypeError, too_large
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.semantics import (
     LOCAL_TIME,
     ZONED_DATETIME,
     as_list,
@@ -18,8 +20,6 @@ from rayft.graph.cypher.runtime.semantics import (
     instant,
     rank_of,
 )
-from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
-from rayft.graph.errors import CypherTypeError, too_large
 
 __all__ = ["FAMILY"]
 

@@ -13,10 +13,10 @@ from rayft.graph.cypher.functions.definition import (
     expect_whole,
 )
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context
-from rayft.graph.cypher.runtime.semantics import equals, group_key, order_key, type_name
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
-from rayft.graph.storage.sorting import sorted_in_pieces
+from rayft.graph.storage.base.sorting import sorted_in_pieces
+from rayft.graph.values.semantics import equals, group_key, order_key, type_name
 
 __all__ = ["FAMILY"]
 

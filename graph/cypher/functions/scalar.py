@@ -23,9 +23,7 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.functions.uuids import random_bits
-from rayft.graph.cypher.runtime import semantics
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import PathRef, objects, plain_texts
 from rayft.graph.cypher.runtime.value_arithmetic import (
     INT_MAX,
     INT_MIN,
@@ -34,7 +32,8 @@ from rayft.graph.cypher.runtime.value_arithmetic import (
 )
 from rayft.graph.cypher.runtime.value_types import type_of
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
-from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values import UUID, NumberVector, semantics
+from rayft.graph.values.references import PathRef, objects, plain_texts
 from rayft.graph.values.temporal.values import epoch_nanos
 from rayft.graph.values.vector import Kind, Vector
 

@@ -14,9 +14,9 @@ from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from rayft.graph.cypher.expressions.collections import properties_of
 from rayft.graph.cypher.functions.definition import Family, argument_error, wrong_type
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.values.points import checked_coordinates
+from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.semantics import type_name
 
 __all__ = ["FAMILY"]
 

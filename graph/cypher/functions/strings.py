@@ -6,7 +6,6 @@ import unicodedata
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from rayft.graph.cypher.expressions.regex_matching import compile_pattern
 from rayft.graph.cypher.functions.definition import (
     Family,
     VectorImplementation,
@@ -17,9 +16,10 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.runtime.evaluation import Context, counted
-from rayft.graph.cypher.runtime.references import tighten
 from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
 from rayft.graph.errors import too_large
+from rayft.graph.values.references import tighten
+from rayft.graph.values.regex_matching import compile_pattern
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, pick, slices
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["AccessUnionOperator"]

@@ -23,7 +23,7 @@ from rayft.graph.cypher.operators.base import (
     slices,
 )
 from rayft.graph.cypher.runtime.budget import chunk_bytes, vector_bytes
-from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["KeepOrderOperator", "OptionalOperator", "RollUpOperator", "SemiApplyOperator"]

@@ -20,8 +20,8 @@ import numpy.typing as npt
 from rayft.graph.cypher.operators.profile import Profile
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from rayft.graph.cypher.operators.statement_writer import consume
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed, tighten
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["ProcedureCallOperator"]

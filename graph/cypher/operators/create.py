@@ -15,9 +15,9 @@ from rayft.graph.cypher.operators.statement_writer import (
 )
 from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["Blueprint", "CreateOperator", "NewNode", "NewRelationship", "one_type"]

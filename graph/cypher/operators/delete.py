@@ -11,12 +11,12 @@ from rayft.graph.cypher.operators.expand import expand_pieces
 from rayft.graph.cypher.operators.statement_writer import consume, writer_of
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.restricted.view import stored_root
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.growth import copied_bytes
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["DeleteOperator"]

@@ -24,10 +24,10 @@ from rayft.graph.cypher.operators.base import (
     pick,
 )
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import RelationshipRef, boxed
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.adjacency import spans
+from rayft.graph.values.references import RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [

@@ -26,13 +26,13 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed
-from rayft.graph.cypher.runtime.semantics import as_list, group_key
 from rayft.graph.restricted.estimates import counts_of
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.index.point_keys import box_around
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import NODE, POINT, RANGE, TEXT, IndexInfo
+from rayft.graph.values.references import boxed
+from rayft.graph.values.semantics import as_list, group_key
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [

@@ -13,9 +13,9 @@ from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.statement_writer import consume
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed
-from rayft.graph.cypher.runtime.semantics import equals, group_key
-from rayft.graph.storage.single.overlay import Overlay
+from rayft.graph.storage.overlay import Overlay
+from rayft.graph.values.references import boxed
+from rayft.graph.values.semantics import equals, group_key
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]

@@ -19,9 +19,9 @@ from rayft.graph.cypher.operators.index_scans import IndexSeekOperator, Members
 from rayft.graph.cypher.operators.merge import index_for, row_keys
 from rayft.graph.cypher.operators.scans import NodeScanOperator
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.schema import NODE
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["DynamicLabelOperator"]

@@ -30,13 +30,13 @@ from rayft.graph.cypher.operators.expand import relationships_between
 from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.statement_writer import PropertySource, consume, writer_of
 from rayft.graph.cypher.operators.update import UpdateItems
-from rayft.graph.cypher.runtime.references import PathRef, boxed
-from rayft.graph.cypher.runtime.semantics import group_key
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.schema import NODE, POINT, SEARCHED, TEXT
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.references import PathRef, boxed
+from rayft.graph.values.semantics import group_key
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [

@@ -23,7 +23,7 @@ from rayft.graph.cypher.operators.merge import (
     finish,
     gathered,
 )
-from rayft.graph.cypher.runtime.references import boxed
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["MergeNamedOperator"]

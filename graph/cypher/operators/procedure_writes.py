@@ -17,10 +17,10 @@ from rayft.graph.cypher.operators.expand import expand_pieces
 from rayft.graph.cypher.operators.statement_writer import writer_of
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.store import IdAllocator
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Changes"]

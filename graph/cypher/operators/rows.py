@@ -19,7 +19,7 @@ from rayft.graph.cypher.operators.base import (
     true_rows,
 )
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
-from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.references import PathRef, RelationshipRef, boxed, tighten
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [

@@ -18,10 +18,10 @@ from rayft.graph.cypher.operators.base import (
     slices,
 )
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed
-from rayft.graph.cypher.runtime.semantics import as_list
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.values.element_ids import node_number, relationship_number
+from rayft.graph.values.references import boxed
+from rayft.graph.values.semantics import as_list
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [

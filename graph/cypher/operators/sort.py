@@ -29,10 +29,10 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
-from rayft.graph.cypher.runtime.references import Work, boxed
-from rayft.graph.cypher.runtime.semantics import order_key
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.sorting import ranks_in_pieces
+from rayft.graph.storage.base.sorting import ranks_in_pieces
+from rayft.graph.values.references import Work, boxed
+from rayft.graph.values.semantics import order_key
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 

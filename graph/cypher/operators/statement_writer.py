@@ -18,7 +18,6 @@ import numpy as np
 from rayft.graph.cypher.operators.base import Execution, Operator
 from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import ENTITY_NOT_FOUND, Compiled
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.errors import (
     ConflictError,
     CypherArgumentError,
@@ -37,6 +36,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [

@@ -27,8 +27,8 @@ from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.statement_writer import consume
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed
-from rayft.graph.cypher.runtime.semantics import equals
+from rayft.graph.values.references import boxed
+from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = ["ApplyOperator", "ApplyShape", "RowOrderOperator"]

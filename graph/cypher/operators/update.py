@@ -36,11 +36,11 @@ from rayft.graph.cypher.operators.statement_writer import (
 )
 from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, boxed
-from rayft.graph.cypher.runtime.semantics import equals
 from rayft.graph.errors import CypherTypeError, LimitError
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, boxed
+from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["UpdateItems", "UpdateOperator", "UpdateStep"]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from rayft.graph.storage.keys import key_of
+from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 

@@ -12,13 +12,13 @@ from typing import Any, Final
 from rayft.graph.branches.conflicts import definition
 from rayft.graph.branches.diff import Change, Rule, diff
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.errors import GraphError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
+from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["BRANCH_PROCEDURES"]

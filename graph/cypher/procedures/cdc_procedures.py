@@ -9,14 +9,14 @@ from typing import Any, Final
 
 from rayft.graph.cypher.procedures.cdc_selectors import check_selectors, is_selected
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.errors import GraphError
 from rayft.graph.rights import Right
-from rayft.graph.storage.cdc.change_events import LoggedTransaction
+from rayft.graph.storage.capture.change_events import LoggedTransaction
 from rayft.graph.storage.cdc.change_log import FULL, OFF
 from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.values import UUID
+from rayft.graph.values.references import objects
 from rayft.graph.values.temporal.values import UTC
 from rayft.graph.values.vector import Chunk
 

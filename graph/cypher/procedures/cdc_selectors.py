@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.value_codec import encode_value
+from rayft.graph.storage.base.value_codec import encode_value
 
 __all__ = ["Change", "check_selectors", "is_selected"]
 

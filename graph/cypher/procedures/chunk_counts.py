@@ -24,13 +24,13 @@ import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.limits import CATALOG_NAMES_MAX
-from rayft.graph.storage import columns
+from rayft.graph.storage.base.property_types import type_of
+from rayft.graph.storage.cells import columns
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, CellChunk
 from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.cells.sparse_chunks import SparseChunk
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, CellChunk
-from rayft.graph.storage.property_types import type_of
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
 

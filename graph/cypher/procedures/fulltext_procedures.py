@@ -10,8 +10,8 @@ from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.cypher.procedures.vector_procedures import call_failed, searched_index
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.index.analyzers import ANALYZERS
-from rayft.graph.storage.index.fulltext import find_texts
 from rayft.graph.storage.schema import FULLTEXT, NODE, RELATIONSHIP
+from rayft.graph.storage.search.fulltext import find_texts
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["FULLTEXT_PROCEDURES", "query_texts"]

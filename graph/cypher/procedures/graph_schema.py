@@ -21,8 +21,8 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.restricted.reads import pages
 from rayft.graph.restricted.rules import ReadRules
 from rayft.graph.restricted.view import rules_by_names, stored_root
+from rayft.graph.storage.base.property_types import type_of
 from rayft.graph.storage.cells.properties import Properties
-from rayft.graph.storage.property_types import type_of
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray, Kind
 

@@ -19,10 +19,10 @@ import numpy as np
 
 from rayft.graph.cypher.procedures.csv_layout import layout_notifications
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.rights import Right
+from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = [

@@ -15,11 +15,11 @@ from typing import Any
 
 from rayft.graph.cypher.analysis.kinds import SUBGRAPH, shown
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
-from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.errors import CypherSemanticError, CypherTypeError
 from rayft.graph.rights import Right
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
+from rayft.graph.values.semantics import type_name
 from rayft.graph.values.vector import Chunk
 
 __all__ = [

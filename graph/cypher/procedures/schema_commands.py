@@ -19,10 +19,9 @@ from typing import Any
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.procedures.index_options import index_options
 from rayft.graph.cypher.runtime.evaluation import PARAMETER_MISSING, Context, Scope
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
-from rayft.graph.storage.property_types import joined_types
+from rayft.graph.storage.base.property_types import joined_types
 from rayft.graph.storage.schema import (
     KEY,
     SEARCHED,
@@ -38,6 +37,7 @@ from rayft.graph.storage.schema import (
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.schema_changes import index_in_the_way
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["schema_write_set"]

@@ -9,11 +9,11 @@ from typing import Any
 from rayft.graph.cypher.apoc.support.type_names import apoc_type
 from rayft.graph.cypher.procedures.graph_schema import Group, Survey, survey
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from rayft.graph.cypher.runtime.references import objects
 from rayft.graph.errors import GraphError, SchemaError
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["SCHEMA_PROCEDURES", "chunk", "java_type", "joined_labels"]

@@ -21,10 +21,10 @@ from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, materialise, tighten
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.values import UUID, Node, NumberVector, Relationship
+from rayft.graph.values.references import NodeRef, RelationshipRef, materialise, tighten
 from rayft.graph.values.vector import Chunk
 
 __all__ = [

@@ -10,13 +10,13 @@ import numpy as np
 from rayft.graph.cypher.parser.search import SEARCH_NODES, SEARCH_RELATIONSHIPS
 from rayft.graph.cypher.parser.vector_writes import VECTOR_WRITES
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
-from rayft.graph.cypher.runtime.semantics import compare, equals
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, SchemaError
 from rayft.graph.storage.index.neighbours import Floats
-from rayft.graph.storage.index.search import nearest
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR
+from rayft.graph.storage.search.nearest import nearest
 from rayft.graph.values.number_vectors import numbers_of
+from rayft.graph.values.semantics import compare, equals
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = [

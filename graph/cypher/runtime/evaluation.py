@@ -24,13 +24,13 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
-from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.notifications import Notification
 from rayft.graph.rights import Right
-from rayft.graph.storage.value_codes import Coded
+from rayft.graph.storage.cells.value_codes import Coded
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector

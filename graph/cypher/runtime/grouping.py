@@ -18,9 +18,9 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.evaluation import Budget
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
-from rayft.graph.cypher.runtime.semantics import NAN_KEY, group_key
-from rayft.graph.storage.value_codes import Coded, ValueCodes
+from rayft.graph.storage.cells.value_codes import Coded, ValueCodes
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.semantics import NAN_KEY, group_key
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.vector import IntArray, Kind, Vector

@@ -17,8 +17,8 @@ from typing import Any
 from neo4j.spatial import Point
 from neo4j.time import Duration
 
-from rayft.graph.cypher.runtime import semantics
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, too_large
+from rayft.graph.values import semantics
 from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, temporal_text
 

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from rayft.graph.cypher.runtime import semantics
-from rayft.graph.cypher.runtime.references import Work
 from rayft.graph.cypher.syntax import TypeName, ValueType
+from rayft.graph.values import semantics
+from rayft.graph.values.references import Work
 
 __all__ = ["conforms", "type_of"]
 

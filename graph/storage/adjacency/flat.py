@@ -13,9 +13,9 @@ import numpy as np
 
 from rayft.graph.storage.adjacency.groups import Group
 from rayft.graph.storage.adjacency.runs import TYPE_BITS, Array, Edges, Selection, narrowed, spans
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS
-from rayft.graph.storage.copies import COPIES
-from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["FlatCopy", "FlatLists", "flat_copy"]

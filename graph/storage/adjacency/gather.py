@@ -28,8 +28,8 @@ from rayft.graph.storage.adjacency.runs import (
     spans,
     taken,
 )
-from rayft.graph.storage.chunked import CHUNK_MASK, sorted_by_chunk
-from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.cells.chunked import CHUNK_MASK, sorted_by_chunk
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Stretches"]

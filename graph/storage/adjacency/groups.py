@@ -29,9 +29,9 @@ from rayft.graph.storage.adjacency.runs import (
     ordered,
     taken,
 )
-from rayft.graph.storage.chunked import CHUNK_IDS, Epoch
-from rayft.graph.storage.copies import COPIES
-from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells.chunked import CHUNK_IDS, Epoch
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["ALL_NODES", "Group", "node_bits"]

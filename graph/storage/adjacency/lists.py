@@ -29,7 +29,7 @@ from rayft.graph.storage.adjacency.runs import (
     concatenated,
     taken,
 )
-from rayft.graph.storage.chunked import (
+from rayft.graph.storage.cells.chunked import (
     CHUNK_BITS,
     CHUNK_MASK,
     Epoch,
@@ -37,7 +37,7 @@ from rayft.graph.storage.chunked import (
     pieces,
     sorted_by_chunk,
 )
-from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["LISTED_MAX", "Adjacency", "Incident", "merged_rows"]

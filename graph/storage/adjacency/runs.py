@@ -14,8 +14,8 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.limits import CATALOG_NAMES_MAX
-from rayft.graph.storage.chunked import CHUNK_IDS
-from rayft.graph.storage.stored.blocks import Block, Extent, Source
+from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.cells.chunked import CHUNK_IDS
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = [

@@ -12,9 +12,9 @@ import numpy as np
 
 from rayft.graph.storage.adjacency.lists import LISTED_MAX, Adjacency, Incident, merged_rows
 from rayft.graph.storage.adjacency.runs import NO_EDGES, Edges, Selection, taken
-from rayft.graph.storage.chunked import Epoch
-from rayft.graph.storage.layered import forked
-from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.base.forked_dict import forked
+from rayft.graph.storage.cells.chunked import Epoch
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Topology"]

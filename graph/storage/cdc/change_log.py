@@ -24,8 +24,8 @@ import zstandard
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CHANGE_LOG_BYTES_MAX
-from rayft.graph.storage.stored.blocks import Block
-from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.storage.base.blocks import Block
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.storage.write_set_codec import encode
 
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ Lists of floats, as embeddings are, lie there as arrays: 4 bytes a number where 
 else 8. In a Python list each number takes 32 bytes. Whoever reads a value gets a list.
 
 A heap that has been stored keeps only its newest values as objects. The others are decoded from
-blocks when they are read (``stored/values.py``), and found by their hashes (``stored/hashes.py``).
+blocks when they are read (``cells/stored_values.py``), and found by their hashes (``cells/hashes.py``).
 
 Threads: appends to a heap take its lock, since roots in several threads may share it. A reader
 needs none: a value is in the array before its number is in any cell.
@@ -27,9 +27,9 @@ from typing import Any, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.layers import SLICE_KEYS, Layers
-from rayft.graph.storage.stored.hashes import HashRun, StoredCodes
-from rayft.graph.storage.stored.values import Page, StoredValues
+from rayft.graph.storage.base.layers import SLICE_KEYS, Layers
+from rayft.graph.storage.cells.hashes import HashRun, StoredCodes
+from rayft.graph.storage.cells.stored_values import Page, StoredValues
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["Heap", "HeapBlocks", "ObjectArray", "value_bytes"]

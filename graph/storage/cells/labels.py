@@ -6,11 +6,11 @@ from collections.abc import Iterator, Sequence
 
 import numpy as np
 
-from rayft.graph.storage.bitmaps import Bitmap
+from rayft.graph.storage.cells.bitmaps import Bitmap
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, Epoch
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import NULL
-from rayft.graph.storage.chunked import CHUNK_BITS, Epoch
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["Labels", "SparseMembers"]

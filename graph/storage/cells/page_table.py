@@ -19,7 +19,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["CellPages"]

@@ -15,10 +15,10 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.heap import Heap, ObjectArray, value_bytes
 from rayft.graph.storage.cells.temporal_cells import temporal_cells
-from rayft.graph.storage.layers import SLICE_KEYS
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.values.packed_lists import PackedLists, unpacked
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 

@@ -17,9 +17,9 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.value_codec import encode_value, read_value
 from rayft.graph.storage.cells.heap import Heap, ObjectArray
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.value_codec import encode_value, read_value
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
     UNIX_EPOCH_ORDINAL,

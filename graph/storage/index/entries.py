@@ -33,10 +33,10 @@ from typing import Any
 from neo4j.spatial import Point
 
 from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.storage.base.keys import Key, key_of
+from rayft.graph.storage.base.layers import SLICE_KEYS, Layers
 from rayft.graph.storage.index.point_keys import Points
 from rayft.graph.storage.index.text_keys import Texts
-from rayft.graph.storage.keys import Key, key_of
-from rayft.graph.storage.layers import SLICE_KEYS, Layers
 from rayft.graph.storage.schema import POINT, IndexInfo
 from rayft.graph.values.vector import Kind, Vector
 

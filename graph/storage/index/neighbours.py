@@ -39,7 +39,7 @@ import numpy as np
 import numpy.typing as npt
 import voyager
 
-from rayft.graph.storage.distinct import among, distinct, last_places
+from rayft.graph.storage.base.distinct import among, distinct, last_places
 from rayft.graph.storage.index.entries import RECENT
 from rayft.graph.values.vector import IntArray
 

@@ -16,7 +16,7 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.spatial import Point, WGS84Point
 
-from rayft.graph.storage.keys import Key
+from rayft.graph.storage.base.keys import Key
 
 __all__ = ["Box", "Points", "box_around"]
 

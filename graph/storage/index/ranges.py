@@ -13,8 +13,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any
 
-from rayft.graph.cypher.runtime import semantics
-from rayft.graph.cypher.runtime.semantics import rank_of
+from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.sort_keys import (
     END,
@@ -25,8 +24,9 @@ from rayft.graph.storage.index.sort_keys import (
     type_range,
 )
 from rayft.graph.storage.index.sorted_entries import SortedEntries
-from rayft.graph.storage.keys import Key
 from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.values import semantics
+from rayft.graph.values.semantics import rank_of
 from rayft.graph.values.vector import Vector
 
 __all__ = ["RangeIndex", "RangeShape", "complete", "complete_keys"]

@@ -2,7 +2,7 @@
 
 A range index compares nothing but bytes, so one array holds keys of any types and of several
 properties. A key begins with a tag for the rank of its type in Cypher's total order
-(``runtime/semantics.py``). Three rules hold for all keys:
+(``values/semantics.py``). Three rules hold for all keys:
 
 * Two values have the same key exactly if ORDER BY cannot tell them apart, as with 1 and 1.0.
 * No key is the beginning of another. So the key of several values is their keys end to end.
@@ -19,8 +19,8 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.runtime import semantics
-from rayft.graph.cypher.runtime.semantics import order_key, rank_of
+from rayft.graph.values import semantics
+from rayft.graph.values.semantics import order_key, rank_of
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = [

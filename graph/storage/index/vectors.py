@@ -18,9 +18,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.index.neighbours import Floats, Found, SavedNeighbours, Space
-from rayft.graph.storage.keys import Key
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.number_vectors import DIMENSIONS_MAX, numbers_of
 from rayft.graph.values.vector import BoolArray, Vector

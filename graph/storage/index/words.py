@@ -27,10 +27,10 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.distinct import last_places
+from rayft.graph.storage.base.distinct import last_places
+from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.analyzers import DEFAULT_ANALYZER, find_analyzer
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, RECENT, Index
-from rayft.graph.storage.keys import Key
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.values.vector import IntArray, Kind, Vector
 

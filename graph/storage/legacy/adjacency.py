@@ -33,10 +33,7 @@ from rayft.graph.storage.adjacency.runs import (
     ordered,
     taken,
 )
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS
-from rayft.graph.storage.copies import COPIES
-from rayft.graph.storage.relationships import RelationshipTable
-from rayft.graph.storage.stored.blocks import (
+from rayft.graph.storage.base.blocks import (
     Block,
     Directory,
     Listing,
@@ -46,6 +43,9 @@ from rayft.graph.storage.stored.blocks import (
     Steps,
     put,
 )
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.stored.groups import malformed_patch, nodes_of
 from rayft.graph.storage.stored.parts import StoredPart, Unopened, read_parts, write_parts
 

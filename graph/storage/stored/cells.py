@@ -13,15 +13,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.cells.sparse_cells import PAGE_NAMES, SparseCells
-from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, Rows, SparseChunk
-from rayft.graph.storage.cells.tables import CellTable
-from rayft.graph.storage.cells.tagged_cells import OBJECT, STRING, TAGS, TaggedCells
-from rayft.graph.storage.chunked import Chunked
-from rayft.graph.storage.columns import Column
-from rayft.graph.storage.state import RootState
-from rayft.graph.storage.stored.blocks import (
+from rayft.graph.storage.base.blocks import (
     Block,
     Directory,
     Listing,
@@ -31,6 +23,14 @@ from rayft.graph.storage.stored.blocks import (
     Steps,
     put,
 )
+from rayft.graph.storage.cells.bitmaps import Bitmap
+from rayft.graph.storage.cells.chunked import Chunked
+from rayft.graph.storage.cells.columns import Column
+from rayft.graph.storage.cells.sparse_cells import PAGE_NAMES, SparseCells
+from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, Rows, SparseChunk
+from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.cells.tagged_cells import OBJECT, STRING, TAGS, TaggedCells
+from rayft.graph.storage.state import RootState
 from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, write_chunks
 from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts

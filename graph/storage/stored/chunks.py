@@ -14,7 +14,17 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from rayft.graph.storage.chunked import (
+from rayft.graph.storage.base.blocks import (
+    Block,
+    Directory,
+    Listing,
+    Shared,
+    Sink,
+    Source,
+    Steps,
+    put,
+)
+from rayft.graph.storage.cells.chunked import (
     CHUNK_IDS,
     PATCH_CELLS_MAX,
     ZEROS,
@@ -25,16 +35,6 @@ from rayft.graph.storage.chunked import (
     StoredChunk,
     base_chunk,
     patch_dtype,
-)
-from rayft.graph.storage.stored.blocks import (
-    Block,
-    Directory,
-    Listing,
-    Shared,
-    Sink,
-    Source,
-    Steps,
-    put,
 )
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
 

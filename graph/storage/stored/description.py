@@ -11,11 +11,11 @@ import json
 
 import numpy as np
 
-from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.base.blocks import Directory, Listing, Sink, put
+from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.schema import ConstraintInfo, IndexInfo
 from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import Directory, Listing, Sink, put
 
 __all__ = ["open_description", "write_description"]
 

@@ -35,8 +35,7 @@ from rayft.graph.storage.adjacency.runs import (
     offsets_type,
     ordered,
 )
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS
-from rayft.graph.storage.stored.blocks import (
+from rayft.graph.storage.base.blocks import (
     Block,
     Directory,
     Listing,
@@ -46,6 +45,7 @@ from rayft.graph.storage.stored.blocks import (
     Steps,
     put,
 )
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts
 
 __all__ = ["adopt_groups", "malformed_patch", "nodes_of", "open_groups", "write_groups"]

@@ -11,11 +11,11 @@ from functools import partial
 
 import numpy as np
 
+from rayft.graph.storage.base.blocks import Block, Directory, Listing, Sink, Source, Steps, put
+from rayft.graph.storage.cells.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
 from rayft.graph.storage.cells.heap import Heap, HeapBlocks
 from rayft.graph.storage.cells.portions import peeked
-from rayft.graph.storage.stored.blocks import Block, Directory, Listing, Sink, Source, Steps, put
-from rayft.graph.storage.stored.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
-from rayft.graph.storage.stored.values import PAGE_VALUES_MAX, Page, encode_page
+from rayft.graph.storage.cells.stored_values import PAGE_VALUES_MAX, Page, encode_page
 
 __all__ = ["adopt_heap", "open_heap", "write_heap"]
 

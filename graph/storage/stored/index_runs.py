@@ -16,6 +16,17 @@ from itertools import chain
 import numpy as np
 import zstandard
 
+from rayft.graph.storage.base.blocks import (
+    Block,
+    Directory,
+    Extent,
+    Listing,
+    Sink,
+    Source,
+    Steps,
+    put,
+)
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.runs import (
     ID_BYTES,
     ByteArray,
@@ -26,17 +37,6 @@ from rayft.graph.storage.index.runs import (
 )
 from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.index.sorted_entries import Part, SortedEntries
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
-from rayft.graph.storage.stored.blocks import (
-    Block,
-    Directory,
-    Extent,
-    Listing,
-    Sink,
-    Source,
-    Steps,
-    put,
-)
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["adopt_entries", "open_entries", "write_entries"]

@@ -21,8 +21,7 @@ from itertools import chain, groupby
 from typing import Any, NamedTuple, Protocol, TypeVar
 
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.chunked import CHUNK_BITS
-from rayft.graph.storage.stored.blocks import (
+from rayft.graph.storage.base.blocks import (
     Block,
     Directory,
     Listing,
@@ -31,6 +30,7 @@ from rayft.graph.storage.stored.blocks import (
     Source,
     Steps,
 )
+from rayft.graph.storage.cells.chunked import CHUNK_BITS
 
 __all__ = ["Blocks", "Form", "StoredPart", "Unopened", "open_parts", "read_parts", "write_parts"]
 

@@ -17,17 +17,7 @@ from dataclasses import replace
 import numpy as np
 
 from rayft.graph.errors import CorruptionError, LimitError
-from rayft.graph.storage.cdc.change_log import ChangeLog, Segment, log_parts, with_part
-from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.ranges import RangeIndex
-from rayft.graph.storage.index.upkeep import Saved, build_index
-from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
-from rayft.graph.storage.legacy.cells import open_arrays, write_arrays
-from rayft.graph.storage.projections import catalog_parts, with_catalog_part
-from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo, Schema
-from rayft.graph.storage.snapshot import describe, described
-from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import (
+from rayft.graph.storage.base.blocks import (
     Block,
     Directory,
     Listing,
@@ -38,10 +28,20 @@ from rayft.graph.storage.stored.blocks import (
     blocks_of,
     put,
 )
+from rayft.graph.storage.cdc.change_log import ChangeLog, Segment, log_parts, with_part
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.ranges import RangeIndex
+from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
+from rayft.graph.storage.legacy.cells import open_arrays, write_arrays
+from rayft.graph.storage.projections import catalog_parts, with_catalog_part
+from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo, Schema
+from rayft.graph.storage.snapshot import describe, described
+from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
 from rayft.graph.storage.stored.description import open_description, write_description
 from rayft.graph.storage.stored.groups import adopt_groups, open_groups, write_groups
 from rayft.graph.storage.stored.index_runs import adopt_entries, open_entries, write_entries
+from rayft.graph.storage.writes.index_upkeep import Saved, build_index
 
 __all__ = [
     "LEGACY_VERSION",

@@ -18,17 +18,18 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.cells.chunked import pieces
 from rayft.graph.storage.cells.properties import Properties
-from rayft.graph.storage.chunked import pieces
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.index.upkeep import (
-    entries_before,
-    index_created,
-    sweep_indexes,
-    update_entries,
+from rayft.graph.storage.entity_changes import (
+    LabelAdded,
+    NewNode,
+    NewRelationship,
+    NodeValue,
+    RelationshipValue,
 )
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.state import RootState
 from rayft.graph.storage.write_set import (
@@ -45,14 +46,13 @@ from rayft.graph.storage.write_set import (
     names_in,
 )
 from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_on
-from rayft.graph.storage.writes.entity_changes import (
-    LabelAdded,
-    NewNode,
-    NewRelationship,
-    NodeValue,
-    RelationshipValue,
-)
 from rayft.graph.storage.writes.entity_checks import surely_valid
+from rayft.graph.storage.writes.index_upkeep import (
+    entries_before,
+    index_created,
+    sweep_indexes,
+    update_entries,
+)
 from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, with_joined_creations
 from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_many_keys
 from rayft.graph.storage.writes.scattered import with_single_changes

@@ -10,17 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from rayft.graph.storage.cells.properties import Properties
-from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.index.upkeep import (
-    enter_new,
-    entries_before,
-    replace_entries,
-    update_entries,
-)
-from rayft.graph.storage.schema import NODE, RELATIONSHIP
-from rayft.graph.storage.write_set import Counters
-from rayft.graph.storage.writes.entity_changes import (
+from rayft.graph.storage.entity_changes import (
     LabelAdded,
     LabelRemoved,
     NewNode,
@@ -30,6 +20,16 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
     is_same,
+)
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.storage.write_set import Counters
+from rayft.graph.storage.writes.index_upkeep import (
+    enter_new,
+    entries_before,
+    replace_entries,
+    update_entries,
 )
 
 __all__ = ["ENTITY_APPLIERS", "indexes_on"]

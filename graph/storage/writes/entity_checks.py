@@ -12,12 +12,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.ranges import complete
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.keys import Key
-from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, UNIQUE, ConstraintInfo, IndexInfo
-from rayft.graph.storage.writes.entity_changes import (
+from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.entity_changes import (
     EntityChange,
     LabelAdded,
     LabelRemoved,
@@ -29,6 +25,10 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipValue,
     is_same,
 )
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.ranges import complete
+from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 
 __all__ = ["claimed_keys", "have_required_properties", "surely_valid"]
 

@@ -12,9 +12,9 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.entity_changes import NewRelationship
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.write_set import CreateRelationships, Step, WriteSet
-from rayft.graph.storage.writes.entity_changes import NewRelationship
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["JoinedRelationships", "unjoined", "with_joined_creations"]

@@ -12,6 +12,12 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.entity_changes import (
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.state import RootState
 from rayft.graph.storage.write_set import (
@@ -20,12 +26,6 @@ from rayft.graph.storage.write_set import (
     DeleteRelationships,
     SetNodeProperty,
     SetRelationshipProperty,
-)
-from rayft.graph.storage.writes.entity_changes import (
-    NodeDeleted,
-    NodeValue,
-    RelationshipDeleted,
-    RelationshipValue,
 )
 from rayft.graph.values.vector import Kind, Vector
 

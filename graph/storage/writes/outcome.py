@@ -13,8 +13,8 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import (
     AddLabel,

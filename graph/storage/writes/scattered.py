@@ -11,7 +11,16 @@ from collections.abc import Callable, Iterable
 from itertools import repeat
 from typing import Any
 
-from rayft.graph.storage.chunked import is_scattered
+from rayft.graph.storage.cells.chunked import is_scattered
+from rayft.graph.storage.entity_changes import (
+    EntityChange,
+    LabelAdded,
+    LabelRemoved,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 from rayft.graph.storage.write_set import (
     AddLabel,
     DeleteNodes,
@@ -21,15 +30,6 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     Step,
     WriteSet,
-)
-from rayft.graph.storage.writes.entity_changes import (
-    EntityChange,
-    LabelAdded,
-    LabelRemoved,
-    NodeDeleted,
-    NodeValue,
-    RelationshipDeleted,
-    RelationshipValue,
 )
 
 __all__ = ["with_single_changes"]

@@ -23,14 +23,12 @@ from rayft.graph.errors import (
     SchemaError,
 )
 from rayft.graph.limits import INDEX_PROPERTIES_MAX, INDEXES_MAX
-from rayft.graph.storage.constraints import check_values
+from rayft.graph.storage.base.forked_dict import forked
+from rayft.graph.storage.base.property_types import joined_types, shown_value
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete
-from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.sorted_entries import SortedEntries
-from rayft.graph.storage.index.upkeep import build_index, entries_of, range_entries
-from rayft.graph.storage.layered import forked
-from rayft.graph.storage.property_types import joined_types, shown_value
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
@@ -60,6 +58,8 @@ from rayft.graph.storage.write_set import (
     DropIndex,
     WriteSet,
 )
+from rayft.graph.storage.writes.constraints import check_values
+from rayft.graph.storage.writes.index_upkeep import build_index, entries_of, range_entries
 
 __all__ = ["apply_schema", "index_in_the_way"]
 

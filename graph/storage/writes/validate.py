@@ -16,11 +16,11 @@ import numpy as np
 
 from rayft.graph.errors import ConflictError, ConnectedNodeError, GraphError
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.constraints import check_required, check_unique
-from rayft.graph.storage.distinct import among, distinct
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.relationships import RelationshipTable
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.cells.bitmaps import Bitmap
+from rayft.graph.storage.cells.relationships import RelationshipTable
+from rayft.graph.storage.entity_changes import NodeDeleted, RelationshipDeleted
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, Guarded
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -34,7 +34,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from rayft.graph.storage.writes.entity_changes import NodeDeleted, RelationshipDeleted
+from rayft.graph.storage.writes.constraints import check_required, check_unique
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["check_connected", "dangling", "validate"]

@@ -28,11 +28,11 @@ from rayft.graph.cypher.apoc.support.values import properties_in
 from rayft.graph.cypher.functions.definition import Function
 from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import type_name
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
 from rayft.graph.rights import Right
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.semantics import type_name
 
 __all__ = ["FAILED", "Collected", "Namespace", "failure"]
 

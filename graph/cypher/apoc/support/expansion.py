@@ -20,7 +20,7 @@ import numpy as np
 
 from rayft.graph.cypher.apoc.support.selection import Step, nodes_of, steps_of
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef
+from rayft.graph.values.references import NodeRef, PathRef
 
 __all__ = ["Expansion", "expand"]
 

@@ -7,8 +7,8 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef
 from rayft.graph.values.element_ids import node_number, relationship_number
+from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Step", "ids_of", "neighbours", "nodes_of", "relationships_of", "steps_of"]

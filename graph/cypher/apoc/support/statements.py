@@ -16,10 +16,10 @@ from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.errors import CypherArgumentError, LimitError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
+from rayft.graph.values.references import boxed
 
 __all__ = ["prepare_statement", "rows_of", "run_statement", "with_variables"]
 

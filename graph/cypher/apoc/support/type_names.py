@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any
 
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.storage.property_types import type_of
+from rayft.graph.storage.base.property_types import type_of
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 
 __all__ = ["apoc_type"]
 

@@ -11,11 +11,11 @@ from typing import Any
 
 from rayft.graph.cypher.functions.scalar import to_string
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import group_key
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX, STRING_CHARS_MAX
 from rayft.graph.errors import too_large
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.semantics import group_key
 
 __all__ = [
     "check_chars",

@@ -21,7 +21,7 @@ import numpy as np
 from rayft.graph.cypher.operators.paths.steps import Walker
 from rayft.graph.cypher.operators.paths.walks import Walks
 from rayft.graph.storage.adjacency import FlatLists
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["one_between"]

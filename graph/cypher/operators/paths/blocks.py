@@ -18,9 +18,9 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
 from rayft.graph.cypher.operators.paths.walks import Matrix, relationship_lists
-from rayft.graph.cypher.runtime.references import NodeRef
 from rayft.graph.cypher.syntax import PathMode
-from rayft.graph.storage.distinct import among
+from rayft.graph.storage.base.distinct import among
+from rayft.graph.values.references import NodeRef
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["Block", "TrailsOperator"]

@@ -19,7 +19,7 @@ from rayft.graph.cypher.operators.paths.walks import Walks, path_vector
 from rayft.graph.cypher.plan import WALKED
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.storage.adjacency import spans
-from rayft.graph.storage.distinct import common, distinct
+from rayft.graph.storage.base.distinct import common, distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["Levels", "Tree", "all_between"]

@@ -20,7 +20,7 @@ from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, p
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
 from rayft.graph.cypher.operators.paths.steps import FLIPPED
 from rayft.graph.cypher.plan import Hop
-from rayft.graph.storage.distinct import among, common, distinct, without
+from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["EndsOperator"]

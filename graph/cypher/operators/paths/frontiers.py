@@ -16,7 +16,7 @@ from rayft.graph.cypher.operators.base import Execution, arange
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
 from rayft.graph.cypher.operators.paths.steps import FLIPPED, Steps
 from rayft.graph.cypher.operators.paths.walks import Matrix
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray
 
 __all__ = ["NO_PAIRS", "Frontiers", "Origins", "Stepper", "distances_between"]

@@ -20,7 +20,7 @@ from rayft.graph.cypher.operators.paths.breadth import pieces
 from rayft.graph.cypher.operators.paths.frontiers import Frontiers, Origins, Stepper
 from rayft.graph.cypher.operators.paths.walks import Walks
 from rayft.graph.storage.adjacency import spans
-from rayft.graph.storage.distinct import among
+from rayft.graph.storage.base.distinct import among
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["ManySearches"]

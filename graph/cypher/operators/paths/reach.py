@@ -34,7 +34,7 @@ from rayft.graph.cypher.operators.paths.frontiers import (
 )
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.storage.adjacency import spans
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["ReachOperator"]

@@ -17,8 +17,8 @@ import numpy as np
 from rayft.graph.cypher.operators.base import Execution, Operator, pick
 from rayft.graph.cypher.operators.expand import differs
 from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
-from rayft.graph.cypher.runtime.references import NodeRef, boxed
 from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.values.references import NodeRef, boxed
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["RepeatOperator", "RepeatPlan", "StepNodesOperator"]

@@ -19,9 +19,9 @@ import numpy as np
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, concat_chunks, pick
 from rayft.graph.cypher.operators.paths.automaton import Automaton
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import PathRef
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.distinct import without
+from rayft.graph.storage.base.distinct import without
+from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["SelectPathsOperator", "path_count"]

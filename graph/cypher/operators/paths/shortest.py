@@ -26,7 +26,7 @@ from rayft.graph.cypher.operators.paths.steps import FloatArray, Steps, Walker
 from rayft.graph.cypher.operators.paths.trails import Distances, shortest_trails
 from rayft.graph.cypher.operators.paths.walks import Walks, path_references
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
+from rayft.graph.values.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["Columns", "ShortestPathOperator"]

@@ -18,9 +18,9 @@ from rayft.graph.cypher.operators.base import Execution, true_rows
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, differs, expand_pieces
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, WALKED, WEIGHT
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.references import boxed
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["FLIPPED", "StepValue", "Steps", "Walker"]

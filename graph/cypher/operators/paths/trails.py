@@ -23,7 +23,7 @@ from rayft.graph.cypher.operators.paths.steps import Walker
 from rayft.graph.cypher.operators.paths.walks import Walks
 from rayft.graph.cypher.plan import FROM, STEP
 from rayft.graph.cypher.syntax import Direction
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Distances", "shortest_trails"]

@@ -8,7 +8,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.cypher.runtime.references import PathRef, RelationshipRef
+from rayft.graph.values.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Matrix", "Walks", "path_references", "path_vector", "relationship_lists"]

@@ -18,7 +18,7 @@ from rayft.actors.rpc.requests import Begin, Cancel, Commit, Release, Request, R
 from rayft.bolt import status as codes
 from rayft.bolt.records import decode_records
 from rayft.graph.cypher.codegen import policy
-from rayft.graph.storage.chunked import Chunked
+from rayft.graph.storage.cells.chunked import Chunked
 from tests.make_request import Autocommit
 
 READ = "MATCH (n:N {id: 1}) RETURN n.count"

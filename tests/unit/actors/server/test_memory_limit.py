@@ -26,7 +26,7 @@ from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.bolt.status import MEMORY_POOL_OUT_OF_MEMORY
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.stored.values import DECODED
+from rayft.graph.storage.cells.stored_values import DECODED
 from tests.checkers.integrity import check_integrity
 from tests.make_request import Autocommit
 

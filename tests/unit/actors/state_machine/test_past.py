@@ -24,8 +24,8 @@ from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.base.blocks import blocks_of
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.stored.blocks import blocks_of
 from tests.make_request import Autocommit
 from tests.unit.actors.state_machine.test_branches import Branches, rows
 from tests.unit.actors.state_machine.test_many_databases import NAMES, code, values

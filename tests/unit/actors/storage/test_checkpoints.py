@@ -24,9 +24,9 @@ from rayft.actors.storage.disk import FileDisk
 from rayft.actors.storage.roots import ChangedRoots, Roots, opened
 from rayft.actors.storage.snapshots import FORMAT_VERSION, SnapshotMeta, SnapshotStore
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import blocks_of
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored.blocks import blocks_of
 
 
 @pytest.fixture(autouse=True, params=["recent", "settled"])

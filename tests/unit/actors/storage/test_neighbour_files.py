@@ -15,8 +15,8 @@ from rayft.actors.rpc.replies import Status
 from rayft.actors.storage.neighbour_files import NeighbourFiles
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.storage.index import neighbours
-from rayft.graph.storage.index.search import nearest
 from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.search.nearest import nearest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
 

@@ -19,7 +19,7 @@ from rayft.actors.transfer.script_runner import ScriptRunner
 from rayft.actors.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.transfer.tables.parquet_files import ParquetWriter
 from rayft.graph.cypher.literals import cypher_name
-from rayft.graph.storage.value_codec import encode_value
+from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.values.number_vectors import NumberVector
 
 # Each as Cypher makes it.

@@ -10,7 +10,7 @@ from engine_support import Graph, lines
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.index import fulltext
+from rayft.graph.storage.search import fulltext
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 
 INDEX = "CREATE FULLTEXT INDEX i FOR (n:F|G) ON EACH [n.t, n.u]"

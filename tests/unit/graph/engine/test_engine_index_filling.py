@@ -13,8 +13,8 @@ from engine_support import Graph
 
 from rayft.graph.engine import QueryLimits
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.index import upkeep
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.writes import index_upkeep as upkeep
 
 INDEXES = {
     "CREATE FULLTEXT INDEX i FOR (n:A) ON EACH [n.text]": (

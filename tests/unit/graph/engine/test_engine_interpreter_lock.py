@@ -12,8 +12,8 @@ import pytest
 from engine_support import Graph
 
 from rayft.graph.cypher.functions import aggregates
-from rayft.graph.storage import sorting
-from rayft.graph.storage.sorting import ranks_in_pieces, sorted_in_pieces
+from rayft.graph.storage.base import sorting
+from rayft.graph.storage.base.sorting import ranks_in_pieces, sorted_in_pieces
 
 RUN_ITEMS = 64
 ROWS = 3_000

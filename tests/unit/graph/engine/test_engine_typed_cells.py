@@ -14,10 +14,10 @@ import pytz
 from engine_support import Graph
 from neo4j.time import DateTime, Duration
 
-from rayft.graph.cypher.runtime.semantics import is_temporal
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cells import temporal_cells
 from rayft.graph.values import packed_lists
+from rayft.graph.values.semantics import is_temporal
 from rayft.graph.values.temporal import values
 from rayft.graph.values.temporal.vector import TemporalVector
 from tests.block_store import BlockStore

@@ -8,9 +8,9 @@ import pytest
 from engine_support import Graph
 
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
-from rayft.graph.storage.value_codec import decode_value, encode_value
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.number_vectors import COORDINATE_TYPES
 

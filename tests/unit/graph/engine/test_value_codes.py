@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from rayft.graph.engine import Engine, QueryLimits, Transaction
-from rayft.graph.storage import columns, value_codes
+from rayft.graph.storage.cells import columns, value_codes
 from rayft.graph.storage.store import IdAllocator, Root
 
 QUERIES = (

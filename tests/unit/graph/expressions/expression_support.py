@@ -14,8 +14,8 @@ from neo4j.time import DateTime
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.expressions.expressions import Context, Scope, compile_expression
 from rayft.graph.cypher.parser.parser import parse
-from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 NOW = DateTime(2024, 2, 3, 4, 5, 6, 7, datetime.UTC)

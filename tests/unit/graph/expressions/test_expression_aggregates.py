@@ -14,9 +14,9 @@ from neo4j.time import Duration
 
 from rayft.graph.cypher.functions.aggregates import make_aggregate
 from rayft.graph.cypher.runtime.grouping import TABLE_ENTRIES_MAX, Grouper, concat_values
-from rayft.graph.cypher.runtime.references import NodeRef, RelationshipRef, boxed, tighten
-from rayft.graph.cypher.runtime.semantics import group_key, order_key
 from rayft.graph.errors import CypherArgumentError, CypherSemanticError, CypherTypeError, LimitError
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.semantics import group_key, order_key
 from rayft.graph.values.vector import Kind, Vector
 
 

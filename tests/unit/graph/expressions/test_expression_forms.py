@@ -12,8 +12,8 @@ import pytest
 from expression_support import context
 
 from rayft.graph.cypher.functions.registry import find_function, known_names
-from rayft.graph.cypher.runtime.references import boxed, tighten
 from rayft.graph.errors import GraphError
+from rayft.graph.values.references import boxed, tighten
 
 _VALUES = (
     0,

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rayft.graph.cypher.expressions import regex_matching
 from rayft.graph.cypher.expressions.regex import matches_regex
-from rayft.graph.cypher.expressions.regex_matching import JavaPattern, compile_pattern
-from rayft.graph.cypher.expressions.regex_translation import RUN_ATOMS_MAX, translate
 from rayft.graph.errors import CypherArgumentError, LimitError
+from rayft.graph.values import regex_matching
+from rayft.graph.values.regex_matching import JavaPattern, compile_pattern
+from rayft.graph.values.regex_translation import RUN_ATOMS_MAX, translate
 
 
 def nothing():

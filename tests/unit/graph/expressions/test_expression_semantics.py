@@ -10,8 +10,9 @@ from hypothesis import strategies as st
 from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.cypher.runtime.semantics import (
+from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
+from rayft.graph.values.semantics import (
     UNORDERED,
     compare,
     equals,
@@ -19,7 +20,6 @@ from rayft.graph.cypher.runtime.semantics import (
     order_key,
     type_name,
 )
-from rayft.graph.errors import CypherTypeError
 from rayft.graph.values.temporal.values import fixed_zone, named_zone
 
 NAN = math.nan

@@ -5,8 +5,10 @@ from expression_support import FakeRoot, expression, nodes
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.functions.scalar import value_type
-from rayft.graph.cypher.runtime import references
-from rayft.graph.cypher.runtime.references import (
+from rayft.graph.cypher.syntax.trees import children, substitute, variables_in, walk
+from rayft.graph.errors import LimitError
+from rayft.graph.values import Node, Path, Relationship, references
+from rayft.graph.values.references import (
     NESTING_LEVELS_MAX,
     NodeRef,
     PathRef,
@@ -16,10 +18,7 @@ from rayft.graph.cypher.runtime.references import (
     materialise_column,
     tighten,
 )
-from rayft.graph.cypher.runtime.semantics import compare, equals, group_key, order_key
-from rayft.graph.cypher.syntax.trees import children, substitute, variables_in, walk
-from rayft.graph.errors import LimitError
-from rayft.graph.values import Node, Path, Relationship
+from rayft.graph.values.semantics import compare, equals, group_key, order_key
 from rayft.graph.values.vector import Kind, Vector
 
 X, Y = syntax.Variable("x"), syntax.Variable("y")

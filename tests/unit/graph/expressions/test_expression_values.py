@@ -15,7 +15,6 @@ from expression_support import (
 )
 
 from rayft.graph.cypher.expressions.expressions import Scope, compile_expression
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.errors import (
     CypherArgumentError,
     CypherSemanticError,
@@ -23,6 +22,7 @@ from rayft.graph.errors import (
     GraphError,
     LimitError,
 )
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 T, F, N = True, False, None

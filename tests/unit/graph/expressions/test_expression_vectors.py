@@ -11,10 +11,10 @@ from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS
 from rayft.graph.cypher.expressions.expressions import Scope, compile_expression
 from rayft.graph.cypher.expressions.lambdas import OncePerRow
 from rayft.graph.cypher.runtime.evaluation import ROW_COLUMN, Compiled
-from rayft.graph.cypher.runtime.references import NodeRef, boxed
-from rayft.graph.cypher.runtime.semantics import equals
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS
 from rayft.graph.errors import GraphError
+from rayft.graph.values.references import NodeRef, boxed
+from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import Chunk, Kind
 
 INT_EDGES = [0, 1, -1, 2**53, 2**53 + 1, -(2**53) - 1, 2**62, -(2**63), 2**63 - 1]

@@ -8,9 +8,9 @@ import pytest
 from expression_support import value
 from neo4j.time import Date, DateTime
 
-from rayft.graph.cypher.runtime.references import materialise
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.keys import property_value
+from rayft.graph.storage.base.keys import property_value
+from rayft.graph.values.references import materialise
 from rayft.graph.values.temporal.values import named_zone, offset_seconds
 from rayft.graph.values.temporal.wide_dates import (
     date_of_ordinal,

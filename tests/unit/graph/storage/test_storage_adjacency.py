@@ -11,7 +11,7 @@ from neo4j.time import Date
 
 from rayft.graph.errors import ConflictError
 from rayft.graph.storage.adjacency import groups
-from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec
 from rayft.graph.storage.store import Root

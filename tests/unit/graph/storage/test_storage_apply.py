@@ -9,7 +9,7 @@ import pytest
 
 from rayft.graph.errors import ConflictError, ConstraintError, GraphError, LimitError, SchemaError
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage import catalog
+from rayft.graph.storage.base import catalog
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root

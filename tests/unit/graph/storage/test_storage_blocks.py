@@ -21,22 +21,23 @@ from test_storage_snapshot import sample
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.adjacency import groups
+from rayft.graph.storage.base.blocks import Directory, block_name
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cdc.change_log import FULL, LogSettings
-from rayft.graph.storage.columns import Heap
-from rayft.graph.storage.compaction import compact
-from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.cells import hashes
+from rayft.graph.storage.cells.columns import Heap
+from rayft.graph.storage.cells.stored_values import DECODED, Page
 from rayft.graph.storage.digest import digest, quick_digest
-from rayft.graph.storage.index import upkeep
 from rayft.graph.storage.index.sort_keys import END, equality_key
 from rayft.graph.storage.projections import Action, CatalogChange
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.stored import hashes, heaps, index_runs
-from rayft.graph.storage.stored.blocks import Directory, block_name
+from rayft.graph.storage.stored import heaps, index_runs
 from rayft.graph.storage.stored.roots import adopt, blocks_of, open_root, write_root
-from rayft.graph.storage.stored.values import DECODED, Page
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes import index_upkeep as upkeep
+from rayft.graph.storage.writes.compaction import compact
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore, Held
 

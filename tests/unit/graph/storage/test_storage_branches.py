@@ -17,13 +17,13 @@ from rayft.graph.branches.merge import Winner, merge
 from rayft.graph.branches.merged_constraints import check_constraints
 from rayft.graph.errors import ConstraintError
 from rayft.graph.privileges import privileges, restrictions_of
-from rayft.graph.storage.compaction import compact
 from rayft.graph.storage.digest import quick_digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.writes.compaction import compact
 from rayft.graph.values import Node
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore

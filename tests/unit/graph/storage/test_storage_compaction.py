@@ -12,13 +12,13 @@ import numpy as np
 import pytest
 
 from rayft.graph.engine import Engine, Transaction
-from rayft.graph.storage.compaction import adopt_pieces, compact
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.entity_changes import NewNode, NodeValue
 from rayft.graph.storage.growth import copied_bytes, growth_bytes
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes.entity_changes import NewNode, NodeValue
+from rayft.graph.storage.writes.compaction import adopt_pieces, compact
 
 ENGINE = Engine()
 MIB = 2**20

@@ -25,12 +25,11 @@ from hypothesis.stateful import (
 from storage_model import Model, assert_same
 
 from rayft.graph.errors import ConflictError, ConstraintError
-from rayft.graph.storage import chunked
 from rayft.graph.storage.adjacency import groups, lists
+from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index import entries as index_entries
 from rayft.graph.storage.index import sorted_entries, text_keys
-from rayft.graph.storage.index import upkeep as index_upkeep
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
@@ -38,6 +37,7 @@ from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.writes import index_upkeep
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
 from tests.sparse_cells import prefer_sparse_cells

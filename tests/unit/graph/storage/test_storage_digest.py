@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from rayft.graph.storage import digest as digest_module
-from rayft.graph.storage.columns import Column
+from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.digest import SCRUB_TURNS, digest, quick_digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root

@@ -9,7 +9,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from rayft.graph.storage.distinct import common, disjoint, distinct, without
+from rayft.graph.storage.base.distinct import common, disjoint, distinct, without
 
 LISTS = [
     [],
@@ -87,4 +87,4 @@ def test_nobody_asks_numpy_for_distinct_integers(package: str) -> None:
         for path in sorted((root / package).rglob("*.py"))
         for line in hashing_calls(path.read_text())
     }
-    assert found == set(), "use graph.storage.distinct"
+    assert found == set(), "use graph.storage.base.distinct"

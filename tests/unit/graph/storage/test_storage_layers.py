@@ -6,10 +6,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from rayft.graph.storage import layers
+from rayft.graph.storage.base import layers
+from rayft.graph.storage.base.layers import Layers
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.text_keys import Texts
-from rayft.graph.storage.layers import Layers
 from rayft.graph.storage.schema import IndexInfo
 
 KEYS = st.integers(0, 30)

@@ -6,10 +6,10 @@ from array import array
 
 import numpy as np
 
+from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.value_codec import encode_value
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector
 

@@ -15,17 +15,19 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from pytz import FixedOffset
 
-from rayft.graph.cypher.runtime.references import NodeRef
-from rayft.graph.cypher.runtime.semantics import compare, equals, order_key
 from rayft.graph.errors import ConstraintError
-from rayft.graph.storage.index import reads, runs, sorted_entries, upkeep
+from rayft.graph.storage.index import runs, sorted_entries
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.index.sort_keys import END, equality_key, equality_keys, sort_key
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES
+from rayft.graph.storage.reading import indexes as reads
 from rayft.graph.storage.schema import ConstraintSpec, IndexInfo, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes import index_upkeep as upkeep
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.references import NodeRef
+from rayft.graph.values.semantics import compare, equals, order_key
 from rayft.graph.values.temporal.values import named_zone
 from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Vector

@@ -7,10 +7,10 @@ from itertools import pairwise
 import numpy as np
 import pytest
 
-from rayft.graph.storage import chunked
 from rayft.graph.storage.adjacency import groups
-from rayft.graph.storage.chunked import CHUNK_IDS, Chunked, Epoch, pieces
-from rayft.graph.storage.copies import COPIES
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells import chunked
+from rayft.graph.storage.cells.chunked import CHUNK_IDS, Chunked, Epoch, pieces
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec

@@ -10,10 +10,10 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from rayft.graph.storage import chunked
+from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.overlay import NeedsRootError, Overlay
 from rayft.graph.storage.schema import IndexSpec
-from rayft.graph.storage.single.overlay import NeedsRootError, Overlay
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.vector import Vector

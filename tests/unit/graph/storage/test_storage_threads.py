@@ -10,9 +10,9 @@ from typing import Any
 import numpy as np
 import pytest
 
-from rayft.graph.storage.columns import Heap
+from rayft.graph.storage.base.layers import Layers
+from rayft.graph.storage.cells.columns import Heap
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.layers import Layers
 from rayft.graph.storage.schema import ConstraintSpec
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet

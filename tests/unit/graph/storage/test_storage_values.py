@@ -21,9 +21,9 @@ from rayft.graph.errors import (
     LimitError,
 )
 from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
+from rayft.graph.storage.base.keys import key_of, property_value
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.storage.index.sort_keys import equality_key, equality_keys
-from rayft.graph.storage.keys import key_of, property_value
-from rayft.graph.storage.value_codec import decode_value, encode_value
 from rayft.graph.values.temporal.values import named_zone, temporal_text
 from rayft.graph.values.vector import Vector
 

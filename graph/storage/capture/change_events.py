@@ -12,11 +12,11 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.cdc.change_capture import Before, read_capture
-from rayft.graph.storage.distinct import distinct
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.value_codec import encode_value
+from rayft.graph.storage.capture.change_capture import Before, read_capture
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.value_codec import encode_value
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,

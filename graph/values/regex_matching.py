@@ -15,8 +15,8 @@ from typing import Any
 
 import regex
 
-from rayft.graph.cypher.expressions.regex_translation import translate
 from rayft.graph.errors import CypherArgumentError, LimitError
+from rayft.graph.values.regex_translation import translate
 
 __all__ = ["JavaPattern", "compile_pattern", "invalid_pattern"]
 

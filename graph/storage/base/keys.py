@@ -4,7 +4,7 @@
 exactly if Cypher's ``=`` says they are equal: 1 and 1.0 are one key, true and 1 are not, NaN has
 no key since it equals nothing, lists compare element by element, and zoned values are equal if
 they are the same moment in the same zone (``graph.values.temporal.values`` knows what that is;
-``rayft.graph.cypher.runtime.semantics`` builds ``=`` on the same functions). Text and point indexes
+``rayft.graph.values.semantics`` builds ``=`` on the same functions). Text and point indexes
 rest on it; range indexes have keys that also have an order (``index/sort_keys.py``).
 
 Never let ``neo4j.time`` compare, hash or print a value with a ``zoneinfo`` zone: it hands itself to
@@ -22,7 +22,7 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
-from rayft.graph.storage.property_types import type_of
+from rayft.graph.storage.base.property_types import type_of
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
 from rayft.graph.values.temporal.wide_dates import refuse_wide

@@ -14,11 +14,11 @@ from functools import partial
 from typing import Any, TypeVar
 
 from rayft.graph.storage.adjacency import Topology
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.cells.chunked import Chunked
+from rayft.graph.storage.cells.columns import OBJECT, STRING, Column
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import TaggedCells
-from rayft.graph.storage.chunked import Chunked
-from rayft.graph.storage.columns import OBJECT, STRING, Column
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.state import RootState
 
 __all__ = ["adopt_pieces", "compact", "is_mostly_garbage", "takes_long"]

@@ -17,14 +17,14 @@ from heapq import merge
 from typing import Any
 
 from rayft.graph.storage.adjacency import Incident
-from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.entity_changes import is_same
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.sort_keys import equality_key
+from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
-from rayft.graph.storage.single.reads import Connector, Expander
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet, checked_values
-from rayft.graph.storage.writes.entity_changes import is_same
 from rayft.graph.values import Node, Relationship
 
 __all__ = ["NeedsRootError", "Overlay"]

@@ -13,7 +13,7 @@ from typing import Any
 
 from rayft.graph.errors import LimitError
 from rayft.graph.limits import CATALOG_NAMES_MAX
-from rayft.graph.storage.layered import COPIED_MAX, Layered, forked
+from rayft.graph.storage.base.forked_dict import COPIED_MAX, Layered, forked
 
 __all__ = ["Names"]
 

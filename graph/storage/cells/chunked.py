@@ -46,9 +46,9 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Block, Extent
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.page_table import CellPages
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
-from rayft.graph.storage.stored.blocks import Block, Extent
 from rayft.graph.values.vector import IntArray
 
 __all__ = [

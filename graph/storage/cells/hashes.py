@@ -18,9 +18,9 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.layers import Layers
-from rayft.graph.storage.stored.blocks import Block, Extent
-from rayft.graph.storage.stored.values import StoredValues
+from rayft.graph.storage.base.blocks import Block, Extent
+from rayft.graph.storage.base.layers import Layers
+from rayft.graph.storage.cells.stored_values import StoredValues
 
 __all__ = ["BLOCK_ENTRIES", "Entries", "HashRun", "StoredCodes", "entries_of"]
 

@@ -15,10 +15,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.entity_changes import NodeDeleted, NodeValue
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteNodes, SetNodeProperty, WriteSet
-from rayft.graph.storage.writes.entity_changes import NodeDeleted, NodeValue
 
 __all__ = ["Branch"]
 

@@ -23,9 +23,9 @@ from typing import Any
 from neo4j.spatial import Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, Work
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
     local_nanos,

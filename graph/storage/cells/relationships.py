@@ -5,8 +5,8 @@ from __future__ import annotations
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.storage.bitmaps import scan_chunks
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
+from rayft.graph.storage.cells.bitmaps import scan_chunks
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["DEAD", "RelationshipTable"]

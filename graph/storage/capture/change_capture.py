@@ -14,11 +14,11 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.distinct import among, distinct, without
+from rayft.graph.storage.base.value_codec import encode_value, read_value
 from rayft.graph.storage.cdc.change_log import FULL
-from rayft.graph.storage.distinct import among, distinct, without
 from rayft.graph.storage.schema import KEY, NODE
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.value_codec import encode_value, read_value
 from rayft.graph.storage.write_set import (
     CreateNodes,
     CreateRelationships,

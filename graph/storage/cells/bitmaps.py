@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = ["Bitmap"]

@@ -13,10 +13,10 @@ from collections.abc import Callable
 import numpy as np
 
 from rayft.graph.storage.index.neighbours import Floats
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.index.upkeep import members_of
 from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.storage.writes.index_upkeep import members_of
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["SPARE", "nearest"]

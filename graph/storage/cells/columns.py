@@ -8,6 +8,15 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.cells.chunked import (
+    CHUNK_BITS,
+    CHUNK_MASK,
+    Chunked,
+    Epoch,
+    Layout,
+    Piece,
+    pieces,
+)
 from rayft.graph.storage.cells.heap import Heap
 from rayft.graph.storage.cells.tagged_cells import (
     BOOLEAN,
@@ -23,16 +32,7 @@ from rayft.graph.storage.cells.tagged_cells import (
     TaggedCells,
     encode_vector,
 )
-from rayft.graph.storage.chunked import (
-    CHUNK_BITS,
-    CHUNK_MASK,
-    Chunked,
-    Epoch,
-    Layout,
-    Piece,
-    pieces,
-)
-from rayft.graph.storage.value_codes import Coded, ValueCodes, chunk_codes, member_counts
+from rayft.graph.storage.cells.value_codes import Coded, ValueCodes, chunk_codes, member_counts
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [

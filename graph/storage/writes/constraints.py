@@ -21,14 +21,13 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.errors import ConstraintError, RequiredPropertyError
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.base.property_types import first_of_other_type, shown_value, type_of
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete, complete_keys
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.index.upkeep import created_keys
-from rayft.graph.storage.keys import Key
-from rayft.graph.storage.layers import SLICE_KEYS
-from rayft.graph.storage.property_types import first_of_other_type, shown_value, type_of
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -40,6 +39,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
+from rayft.graph.storage.writes.index_upkeep import created_keys
 from rayft.graph.storage.writes.outcome import outcome
 from rayft.graph.values.vector import IntArray, Kind, Vector
 

@@ -10,7 +10,7 @@ import threading
 import weakref
 from typing import Protocol
 
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 
 __all__ = ["COPIES"]
 

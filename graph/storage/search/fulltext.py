@@ -18,14 +18,14 @@ import numpy as np
 from rapidfuzz.distance import OSA
 from rapidfuzz.process import extract_iter
 
-from rayft.graph.cypher.expressions.regex_matching import JavaPattern
 from rayft.graph.errors import CypherArgumentError
-from rayft.graph.storage.distinct import among
-from rayft.graph.storage.index import lucene as q
+from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.index.analyzers import ANALYZERS, DEFAULT_ANALYZER, find_analyzer
-from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.words import Documents, Field, FulltextIndex, Scores
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import EVERY, IndexInfo
+from rayft.graph.storage.search import lucene as q
+from rayft.graph.values.regex_matching import JavaPattern
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["find_texts"]

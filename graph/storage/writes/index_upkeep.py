@@ -18,17 +18,17 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.index.neighbours import SavedNeighbours
 from rayft.graph.storage.index.ranges import RangeIndex
-from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
-from rayft.graph.storage.keys import Key
-from rayft.graph.storage.layers import SLICE_KEYS
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import FULLTEXT, RANGE, UNIQUE, VECTOR, IndexInfo, Schema
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
 

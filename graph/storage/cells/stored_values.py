@@ -28,9 +28,9 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.stored.blocks import Block, Extent
-from rayft.graph.storage.value_codec import decode_value, encode_value
+from rayft.graph.storage.base.blocks import Block, Extent
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["DECODED", "PAGE_VALUES_MAX", "Page", "StoredValues", "encode_page"]

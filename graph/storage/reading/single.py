@@ -15,7 +15,7 @@ from typing import Any
 
 from rayft.graph.storage.adjacency import Incident, Selection
 from rayft.graph.storage.adjacency.runs import ANY_TYPE
-from rayft.graph.storage.index.reads import IndexReads
+from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import RANGE, IndexInfo
 
 __all__ = ["OPPOSITE", "Connector", "Expander", "SingleReads"]

@@ -17,8 +17,9 @@ import numpy as np
 from neo4j.spatial import Point
 
 from rayft.graph.errors import SchemaError
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.cells.properties import Properties
-from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box, Points
 from rayft.graph.storage.index.ranges import RangeIndex, RangeShape
@@ -27,8 +28,7 @@ from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
 from rayft.graph.storage.index.text_keys import Texts
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import all_texts
-from rayft.graph.storage.keys import Key
-from rayft.graph.storage.reads import Reads
+from rayft.graph.storage.reading.bulk import Reads
 from rayft.graph.storage.schema import NODE, RANGE, ConstraintInfo, IndexInfo
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 

@@ -1,0 +1,1 @@
+"""What was there before a committed write set, and the events that are made of both."""

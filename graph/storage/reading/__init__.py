@@ -1,0 +1,1 @@
+"""The pieces of a root, and all that can be read from them."""
