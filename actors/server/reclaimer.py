@@ -4,8 +4,8 @@ A graph holds in memory what was written since the last checkpoint, so one is ta
 used up a part of the room that was left.
 
 Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
-compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so a
-snapshot is taken when the log is large for the limit, or when large writes have ended. What is
+compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so
+a snapshot is taken when the log is large for the limit, or when large writes have ended. What is
 freed by either stays with the process until the pool returns it (``execution/memory_pool.py``).
 
 A compacted column is in memory until the next checkpoint, and the log is cut only by one. So large

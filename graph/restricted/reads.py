@@ -1,4 +1,4 @@
-"""The vectorized reads of a restricted view, with the meaning of those in ``storage/reading/bulk.py``.
+"""The vectorized reads of a restricted view, like those in ``storage/reading/bulk.py``.
 
 Each asks the root, and takes out what is hidden. A hidden entity behaves like a deleted one, and a
 hidden property like one that is not there. Counts are exact, and so take a scan.

@@ -75,7 +75,7 @@ BANNED_BELOW = {
 }
 # "path:module", with the reason.
 ALLOWED_IMPORTS: dict[str, str] = {
-    "graph/storage/cells/columns.py:threading": "roots in several threads share one string dictionary",
+    "graph/storage/cells/columns.py:threading": "threads share one string dictionary",
     "graph/storage/cells/value_codes.py:threading": "roots in several threads share one numbering",
     "graph/engine.py:threading": "threads share the caches of prepared statements",
     "graph/storage/index/entries.py:threading": "roots used by several threads share indexes",
@@ -85,7 +85,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/single/occupancy.py:threading": "roots in several threads add to one table",
     "graph/storage/stored/chunks.py:threading": "several threads may be first to read a chunk",
     "graph/storage/stored/parts.py:threading": "several threads may be first to use a piece",
-    "graph/storage/cells/stored_values.py:threading": "all threads share one limit on decoded values",
+    "graph/storage/cells/stored_values.py:threading": "threads share one limit on decoded values",
     "graph/storage/store.py:threading": "transactions in threads take ids from one allocator",
 }
 

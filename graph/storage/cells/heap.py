@@ -9,7 +9,7 @@ Lists of floats, as embeddings are, lie there as arrays: 4 bytes a number where 
 else 8. In a Python list each number takes 32 bytes. Whoever reads a value gets a list.
 
 A heap that has been stored keeps only its newest values as objects. The others are decoded from
-blocks when they are read (``cells/stored_values.py``), and found by their hashes (``cells/hashes.py``).
+blocks when they are read (``stored_values.py``), and found by their hashes (``hashes.py``).
 
 Threads: appends to a heap take its lock, since roots in several threads may share it. A reader
 needs none: a value is in the array before its number is in any cell.
