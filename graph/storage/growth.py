@@ -40,6 +40,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     Step,
     WriteSet,
+    names_in,
 )
 from rayft.graph.storage.writes.entity_changes import (
     LabelAdded,
@@ -55,7 +56,9 @@ __all__ = ["copied_bytes", "counted_bytes", "data_bytes", "graph_bytes", "growth
 # Each of these includes the bytes in the log, which is in memory, too.
 _NODE_BYTES = 16
 _RELATIONSHIP_BYTES = 96
-_CELL_BYTES = 24
+_CELL_BYTES = 28
+# A name in the catalog with its counter, besides its characters.
+_NAME_BYTES = 150
 _STORED_CELL_BYTES = 9  # without the log
 # A place in a column's heap, and in the dictionary that finds equal strings.
 _HEAP_ENTRY_BYTES = 80
@@ -71,6 +74,8 @@ def growth_bytes(root: IndexReads, write_set: WriteSet) -> int:
     size = sum([_step_bytes(root, step) for step in write_set.steps])
     for step in write_set.steps if root.schema.shared else ():
         size += sum([_upkeep_bytes(one, step) for one in _indexes(root, step) if not one.ordered])
+    if size:
+        size += _names_bytes(root, write_set.steps)
     for change in write_set.projections:
         size += 2 * change.size_bytes
     return size
@@ -125,18 +130,23 @@ def _copied_chunks(ids: IntArray) -> list[int]:
 def _step_bytes(root: RootState, step: Step) -> int:
     match step:
         case NewNode():
-            return _NODE_BYTES + _values_bytes(step.properties.values())
+            return _NODE_BYTES * max(len(step.labels), 1) + _values_bytes(step.properties.values())
         case NewRelationship():
             return _RELATIONSHIP_BYTES + _values_bytes(step.properties.values())
         case NodeValue() | RelationshipValue():
             return _values_bytes([step.value])
         case LabelAdded():
             return _NODE_BYTES
-        case CreateNodes() | CreateRelationships():
-            each = _NODE_BYTES if type(step) is CreateNodes else _RELATIONSHIP_BYTES
-            return each * len(step.ids) + sum(map(_column_bytes, step.properties.values()))
-        case SetNodeProperty() | SetRelationshipProperty():
-            return _column_bytes(step.values)
+        case CreateNodes():
+            size = _NODE_BYTES * max(len(step.labels), 1) * len(step.ids)
+            return size + _cells_bytes(root, root.node_columns, step.ids, step.properties)
+        case CreateRelationships():
+            size = _RELATIONSHIP_BYTES * len(step.ids)
+            return size + _cells_bytes(root, root.relationship_columns, step.ids, step.properties)
+        case SetNodeProperty():
+            return _cells_bytes(root, root.node_columns, step.ids, {step.key: step.values})
+        case SetRelationshipProperty():
+            return _cells_bytes(root, root.relationship_columns, step.ids, {step.key: step.values})
         case AddLabel():
             return _NODE_BYTES * len(step.ids)
         case CreateIndex() | CreateConstraint():
@@ -161,6 +171,28 @@ def _indexes(root: IndexReads, step: Step) -> Sequence[Index]:
             entity = NODE if isinstance(step, SetNodeProperty) else RELATIONSHIP
             return schema.concerned(step.key, entity, root.names_of, step.ids)
     return ()
+
+
+def _cells_bytes(
+    root: RootState, table: CellTable[Any], ids: IntArray, values: dict[str, Vector]
+) -> int:
+    total = 0
+    for key, vector in values.items():
+        if size := _column_bytes(vector):
+            held = ids if vector.valid is None else ids[vector.valid]
+            total += size + table.idle_bytes(root.key_names.ids.get(key), held)
+    return total
+
+
+def _names_bytes(root: RootState, steps: list[Step]) -> int:
+    """What the labels, types and keys take that the steps add to the catalog."""
+    size = 0
+    catalogs = root.label_names, root.type_names, root.key_names
+    for catalog, names in zip(catalogs, names_in(steps), strict=True):
+        for name in set(names):
+            if name not in catalog.ids:
+                size += _NAME_BYTES + 2 * len(name)
+    return size
 
 
 def _upkeep_bytes(index: Index, step: Step) -> int:

@@ -16,6 +16,7 @@ from rayft.graph.storage.catalog import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.cells.labels import Labels
 from rayft.graph.storage.cells.properties import Properties
+from rayft.graph.storage.cells.tables import MANY_NAMES
 from rayft.graph.storage.chunked import Epoch
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.layered import forked
@@ -126,6 +127,11 @@ class RootState:
             self.type_names.with_names(types),
             self.key_names.with_names(keys),
         )
+        if len(self.label_names) > MANY_NAMES and not self.labels_members.has_many_names:
+            self.own_labels().has_many_names = True
+        if len(self.key_names) > MANY_NAMES and not self.node_columns.has_many_names:
+            self.own_node_columns().has_many_names = True
+            self.own_relationship_columns().has_many_names = True
 
     # pieces for writing: copied first if an older epoch made them
 

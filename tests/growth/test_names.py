@@ -55,7 +55,32 @@ def _indexes(root: Root, count: int) -> None:
     root.apply(write_set)
 
 
-AXES: dict[str, Callable[[Root, int], None]] = {"types": _types, "indexes": _indexes}
+def _keys(root: Root, count: int) -> None:
+    """Each of 2,000 nodes has five keys, and a relationship with one."""
+    write_set, first = WriteSet(), root.next_node_id
+    for n in range(2_000):
+        values = {f"k{(5 * n + i) % count}": [n, f"text {n % 9}"][i % 2] for i in range(5)}
+        write_set.create_node(first + n, ("Thing",), values)
+        ends, weight = (first + n, first + n // 2), {f"k{5 * n % count}": 1.5}
+        write_set.create_relationship(root.next_relationship_id + n, "T7", *ends, weight)
+    root.apply(write_set)
+
+
+def _labels(root: Root, count: int) -> None:
+    """Each of 2,000 nodes has five labels."""
+    write_set = WriteSet()
+    for n in range(2_000):
+        labels = tuple(f"L{(5 * n + i) % count}" for i in range(5))
+        write_set.create_node(root.next_node_id + n, labels, {"name": "thing"})
+    root.apply(write_set)
+
+
+AXES: dict[str, Callable[[Root, int], None]] = {
+    "types": _types,
+    "indexes": _indexes,
+    "keys": _keys,
+    "labels": _labels,
+}
 
 ONE = "MATCH (a:Person {id: 3})"
 LOCAL = [
@@ -71,6 +96,9 @@ LOCAL = [
     "MATCH (a:Person)-[r]->(b) RETURN a, r, type(r)",
     "MATCH ()-[r]->() RETURN count(r)",
     f"{ONE} SET a.name = 'x', a.id = 99",
+    f"{ONE} SET a = {{id: 3, k1: 1, k7: 'x'}}, a:L7, a['k' + a.id] = 2",
+    "MATCH (a:Person) SET a += {k1: 1, new: 'x'}, a:$('L' + a.id % 5) RETURN keys(a), labels(a)",
+    "MATCH (a:Person&%) RETURN properties(a), a[toLower(a.name)], a {.*}",
     f"{ONE} DETACH DELETE a",
     f"{ONE} MERGE (b:Person {{id: 77}}) MERGE (a)-[:KNOWS]->(b)",
     f"{ONE} CREATE (a)-[:NEW {{new: 1}}]->(:New)",
@@ -83,6 +111,10 @@ LOCAL = [
 # With the lines that each may run for each name.
 WHOLE = {
     "CALL db.relationshipTypes()": 30,
+    "CALL db.labels()": 30,
+    "CALL db.propertyKeys()": 30,
+    "CALL db.schema.nodeTypeProperties()": 300,
+    "MATCH (n) RETURN id(n), labels(n), properties(n)": 0,  # as in an export
     "CALL db.schema.visualization()": 300,
     "CALL db.schema.relTypeProperties()": 300,
     "CALL apoc.meta.data() YIELD label RETURN count(*)": 300,
@@ -170,8 +202,11 @@ def test_a_checkpoint_after_a_small_write(roots: tuple[Root, Root], engine: Engi
 
 @pytest.mark.extended
 def test_a_digest_and_an_image(roots: tuple[Root, Root]) -> None:
-    compare(roots, quick_digest, 30)
-    compare(roots, lambda root: list(write_snapshot(root)), 30)
+    # Both forms have an entry for each key or label in each chunk that has it.
+    lines_each = 200 if len(roots[1].keys()) + len(roots[1].labels()) > MANY else 30
+    compare(roots, partial(quick_digest, turn=9), 30)
+    compare(roots, quick_digest, lines_each)
+    compare(roots, lambda root: list(write_snapshot(root)), lines_each)
 
 
 @pytest.mark.extended

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
@@ -24,6 +25,8 @@ __all__ = ["FAMILY"]
 
 # The keys of fewer entities are sooner read one by one.
 _KEYS_ROWS_MIN = 32
+# So many whole entities are read between two looks at the deadline.
+_ENTITIES_AT_ONCE = 1_024
 
 FAMILY = Family()
 FAMILY.describe(
@@ -158,7 +161,27 @@ def relationship_type(context: Context, value: Any) -> str | None:
     return type_names(np.array([value.id], np.int64), context)[0] if entry is None else entry[0]
 
 
-@FAMILY.add("properties", 1, needs_context=True)
+def _are_many_entities(vector: Vector, length: int) -> bool:
+    is_entities = vector.kind in (Kind.NODE, Kind.RELATIONSHIP) and vector.valid is None
+    return is_entities and len(vector) == length >= _KEYS_ROWS_MIN
+
+
+def _properties(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    """The vectorized ``properties()``. Rows of one entity share their map."""
+    vector, root = arguments[0], context.root
+    if not _are_many_entities(vector, length):
+        return None
+    (ids, places), of_nodes = np.unique(vector.data, return_inverse=True), vector.kind is Kind.NODE
+    if not (root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)).all():
+        return None
+    maps: list[Any] = []
+    for some in np.split(ids, range(_ENTITIES_AT_ONCE, len(ids), _ENTITIES_AT_ONCE)):
+        context.deadline_check()
+        maps += [each.properties for each in (root.nodes if of_nodes else root.relationships)(some)]
+    return Vector.objects(maps).take(places)
+
+
+@FAMILY.add("properties", 1, needs_context=True, vector=_properties)
 def properties(context: Context, value: Any) -> dict[str, Any] | None:
     return properties_of(value, context)
 
@@ -166,14 +189,15 @@ def properties(context: Context, value: Any) -> dict[str, Any] | None:
 def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
     """The vectorized ``keys()``, which reads no value. Rows of one entity share their list."""
     vector = arguments[0]
-    is_entities = vector.kind in (Kind.NODE, Kind.RELATIONSHIP) and vector.valid is None
-    if not is_entities or len(vector) != length or length < _KEYS_ROWS_MIN:
+    if not _are_many_entities(vector, length):
         return None
     ids, places = np.unique(vector.data, return_inverse=True)
-    lists: list[list[str]] = [[] for _ in range(len(ids))]
-    for key, rows in context.root.keys_held(ids, of_nodes=vector.kind is Kind.NODE):
-        for row in rows.tolist():
-            lists[row].append(key)
+    held = dict(context.root.keys_held(ids, of_nodes=vector.kind is Kind.NODE))
+    rows = np.concatenate([ids[:0], *held.values()])
+    order = rows.astype(np.min_scalar_type(len(ids))).argsort(kind="stable")
+    names = np.array(list(held), object).repeat(list(map(len, held.values())))[order].tolist()
+    ends = np.bincount(rows, minlength=len(ids)).cumsum().tolist()
+    lists = [names[start:stop] for start, stop in pairwise([0, *ends])]
     if context.check_deleted and not all(lists):
         return None
     return Vector.objects(counted(lists, context)).take(places)

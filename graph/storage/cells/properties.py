@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from heapq import merge
+from itertools import islice
 from operator import itemgetter
 from typing import Any
 
@@ -11,7 +12,7 @@ import numpy as np
 
 from rayft.graph.storage.cells.portions import sizes_of
 from rayft.graph.storage.cells.sparse_cells import SparseCells
-from rayft.graph.storage.cells.tables import CellTable, by_row
+from rayft.graph.storage.cells.tables import CellTable, by_row, texts_of
 from rayft.graph.storage.cells.tagged_cells import (
     FLOAT,
     NULL,
@@ -111,10 +112,10 @@ class Properties(CellTable[Column]):
                     values = self.arrays[key].decode(tags[held], cells[held])
                     parts.append((rows[held], np.full(len(held), key), values))
         rows, keys, values = map(np.concatenate, zip(*parts, strict=True))
+        del parts
         order, spans = by_row(rows, keys, len(ids))
-        names = map(texts.__getitem__, keys[order].tolist())
-        items = list(zip(names, values[order].tolist(), strict=True))
-        return [dict(items[start:stop]) for start, stop in spans]
+        items = zip(texts_of(keys[order], texts), values[order], strict=True)
+        return [dict(islice(items, stop - start)) for start, stop in spans]
 
     def texts(self, ids: IntArray, texts: Sequence[str]) -> Iterator[tuple[str, list[Any]]]:
         """Yield each key of which ``ids`` may have strings or lists, with their values.

@@ -117,7 +117,7 @@ class SparseCells(TaggedCells):
                 for row, offset in zip(every[rows].tolist(), offsets.tolist(), strict=True):
                     singles += [(row, name, *cell) for name, cell in chunk.row(offset).items()]
                 continue
-            arrays = chunk.arrays()
+            arrays = chunk.of_entities(distinct(offsets))
             positions, counts = arrays.spans(offsets)
             if (found := arrays.take(positions)).size:
                 names = found.names.astype(np.int64)

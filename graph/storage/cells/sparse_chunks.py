@@ -11,7 +11,7 @@ those into new rows when they have become many.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterable
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -241,13 +241,14 @@ class SparseChunk:
             return row
         return {name: cell for name, cell in (row | edited).items() if cell[0]}
 
-    def edits(self) -> CellArrays:
-        """The cells that were written since the last fold. A null stands for a removed one."""
+    def edits(self, offsets: Iterable[int] | None = None) -> CellArrays:
+        """The edits of all entities, or of some. A null stands for a removed cell."""
+        edited = self._edits.keys() if offsets is None else self._edits.keys() & offsets
         return _arrays_of(
             [
                 (offset << _NAME_BITS | name, tag, cell)
-                for offset, row in self._edits.items()
-                for name, (tag, cell) in row.items()
+                for offset in edited
+                for name, (tag, cell) in self._edits[offset].items()
             ]
         )
 
@@ -255,6 +256,12 @@ class SparseChunk:
         """All cells, with the edits applied."""
         arrays = self.rows.load()[0]
         return arrays.changed(self.edits()) if self._edits else arrays
+
+    def of_entities(self, offsets: IntArray) -> CellArrays:
+        """The cells at distinct offsets, which ascend."""
+        arrays, edits = self.rows.load()[0], self.edits(offsets.tolist())
+        found = arrays.take(arrays.spans(offsets)[0])
+        return found.changed(edits) if edits.size else found
 
     def of_name(self, name: int) -> CellArrays:
         """The cells of one name."""

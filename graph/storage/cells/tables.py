@@ -28,13 +28,15 @@ from rayft.graph.storage.distinct import distinct
 from rayft.graph.storage.layered import forked
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["DENSE_CELLS_MIN", "CellTable", "by_name", "by_row"]
+__all__ = ["DENSE_CELLS_MIN", "MANY_NAMES", "CellTable", "by_name", "by_row", "texts_of"]
 
 DENSE_CELLS_MIN = CHUNK_IDS // 8
 # While a table has fewer dense chunks than this, so many names of a chunk are dense at once. That
 # takes up to 2.4 MB, and a small graph of the usual kind has nothing but arrays.
 _FREE_CHUNKS = 64
 _FREE_NAMES = 32
+# That ends when the catalog has more names of the sort than this.
+MANY_NAMES = 256
 # So many names of a chunk may be dense because they are frequent in the graph as a whole.
 _EXPECTED_NAMES = 16
 # An array with fewer cells for each of its chunks is thin.
@@ -43,6 +45,7 @@ _THIN_CELLS = DENSE_CELLS_MIN // 4
 _FEW_CELLS = 32
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+_OFFSETS = np.arange(CHUNK_IDS)
 _NO_CELLS = SparseCells(Epoch())  # no root has its epoch, so it is never written to
 
 Dense = TypeVar("Dense", Column, Bitmap)
@@ -51,18 +54,20 @@ Dense = TypeVar("Dense", Column, Bitmap)
 class CellTable(Generic[Dense]):
     """Cells by entity and name, copied on write. ``arrays`` has no empty array."""
 
-    __slots__ = ("_dense", "_owns_dense", "arrays", "epoch", "sparse")
+    __slots__ = ("_dense", "_owns_dense", "arrays", "epoch", "has_many_names", "sparse")
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
         self.arrays: MutableMapping[int, Dense] = {}
         self.sparse = _NO_CELLS
+        self.has_many_names = False  # in its catalog: then most of them are rare
         self._dense: _DenseNames | None = None  # it is made at its first use
         self._owns_dense = False
 
     def copy(self, epoch: Epoch) -> Self:
         twin = type(self)(epoch)
         twin.arrays, twin.sparse, twin._dense = forked(self.arrays), self.sparse, self._dense
+        twin.has_many_names = self.has_many_names
         return twin
 
     def new_array(self, epoch: Epoch) -> Dense:
@@ -124,7 +129,7 @@ class CellTable(Generic[Dense]):
         """The names of each entity in the order of the catalog, which has their ``texts``."""
         rows, names = self.held(ids)
         order, spans = by_row(rows, names, len(ids))
-        listed = list(map(texts.__getitem__, names[order].tolist()))
+        listed = list(texts_of(names[order], texts))
         return [listed[start:stop] for start, stop in spans]
 
     def as_array(self, name: int) -> Dense:
@@ -306,10 +311,9 @@ class CellTable(Generic[Dense]):
             for name in self.dense_in(part.chunk):
                 of_names.setdefault(name, []).append(part)
             if (chunk := self.sparse.chunks.get(part.chunk)) is not None:
-                arrays = chunk.arrays()
-                positions, _ = arrays.spans(np.sort(np.arange(CHUNK_IDS)[part.offsets]))
-                if len(positions):
-                    self.own_sparse().remove(part.chunk, arrays.take(positions))
+                cells = chunk.of_entities(np.sort(_OFFSETS[part.offsets]))
+                if cells.size:
+                    self.own_sparse().remove(part.chunk, cells)
         for name, some in of_names.items():
             self._clear_array(name, some)
 
@@ -319,7 +323,8 @@ class CellTable(Generic[Dense]):
         """Whether a name should be dense in a chunk in which it is about to get so many cells."""
         dense = self._dense or self._index_arrays()
         others = len(dense.by_chunk.get(number, ()))
-        if count >= DENSE_CELLS_MIN or (dense.count < _FREE_CHUNKS and others < _FREE_NAMES):
+        is_free = dense.count < _FREE_CHUNKS and others < _FREE_NAMES and not self.has_many_names
+        if is_free or count >= DENSE_CELLS_MIN:
             return True
         array = self.arrays.get(name)
         if array is None or array.count < DENSE_CELLS_MIN * len(array.chunks):
@@ -430,6 +435,11 @@ class _DenseNames:
 
     def __init__(self, by_chunk: dict[int, tuple[int, ...]], count: int) -> None:
         self.by_chunk, self.count = by_chunk, count
+
+
+def texts_of(names: IntArray, texts: Sequence[str]) -> Iterator[str]:
+    """Look up the texts of some names. For many it pays to have the catalog's as a tuple."""
+    return map((tuple(texts) if 8 * len(names) > len(texts) else texts).__getitem__, names.data)
 
 
 def by_name(rows: IntArray, names: IntArray) -> Iterator[tuple[int, IntArray]]:

@@ -1,0 +1,52 @@
+"""Statements on graphs whose entities each have a few of many keys and labels."""
+
+from __future__ import annotations
+
+from random import Random
+from typing import Any
+
+import pytest
+from neo4j.time import DateTime
+
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import IdAllocator, Root
+
+MAPS = [
+    {f"k{(i * 7 + n * n) % 400}": [i, "a", [1.5]][n % 3] for n in range(i % 6)} for i in range(300)
+]
+LOAD = "UNWIND $maps AS map CREATE (n:$(keys(map)))-[r:R]->(n) SET n = map, r += map"
+
+
+def rows(*texts: str, maps: list[Any] = MAPS) -> list[tuple[Any, ...]]:
+    """Run statements on a new graph, and return the rows of the last one."""
+    engine, now = Engine(), DateTime(2024, 1, 1)
+    transaction = Transaction(engine, Root.empty(), IdAllocator(0, 0), now=now, random=Random(0))
+    return [transaction.run(engine.prepare(text), {"maps": maps}).rows() for text in texts][-1]
+
+
+@pytest.mark.parametrize("maps", [MAPS, [{}] * 50])
+@pytest.mark.parametrize("x", ["n", "r"])
+def test_keys_labels_and_properties_of_many_entities(x: str, maps: list[Any]) -> None:
+    read = (
+        f"MATCH (n)-[r]->() UNWIND [1, 2] AS i RETURN keys({x}), labels(n), properties({x}), id(n)"
+    )
+    found = rows(LOAD, read, maps=maps)
+    assert len(found) == 2 * len(maps)
+    for keys, labels, properties, node in found:
+        assert properties == maps[node] and keys == list(properties) and {*labels} == {*keys}
+
+
+@pytest.mark.parametrize("function", ["keys", "properties"])
+def test_many_deleted_nodes_have_no_properties_to_ask_for(function: str) -> None:
+    with pytest.raises(GraphError, match="deleted"):
+        rows(LOAD, f"MATCH (n) DETACH DELETE n RETURN {function}(n)")
+
+
+def test_the_schema_follows_a_change_of_a_rare_key() -> None:
+    types = (
+        "CALL db.schema.relTypeProperties() YIELD propertyName, propertyTypes "
+        "WHERE propertyName = 'rare' RETURN propertyTypes"
+    )
+    change = "MATCH ()-[r]->() WITH r LIMIT 1 SET r.rare = "
+    assert rows(LOAD, change + "1", types, change + "['a']", types) == [(["StringArray"],)]
