@@ -15,7 +15,7 @@ from rayft.actors import limits
 from rayft.actors.execution.isolation.key_set import as_array
 from rayft.graph.errors import ConflictError
 from rayft.graph.storage.distinct import among
-from rayft.graph.storage.writes.conflict_keys import ConflictKeys, opposite
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, opposite, opposites
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["ConflictLog", "write_conflict"]
@@ -32,6 +32,7 @@ class ConflictLog:
         self._size = 0
         self._latest: dict[int, int] = {}  # the last version of each key that came in a set
         self._arrays: tuple[tuple[int, IntArray], ...] = ()
+        self._newest = 0  # the last version that has written anything
         self._horizon = 0  # what was written up to this version is forgotten
 
     def record(self, version: int, keys: ConflictKeys) -> None:
@@ -39,18 +40,18 @@ class ConflictLog:
         if not len(keys):
             return
         self._recorded.append((version, keys))
-        self._size += len(keys)
+        self._size, self._newest = self._size + len(keys), version
         if isinstance(keys, set):
             self._latest.update(dict.fromkeys(keys, version))
         else:
             self._arrays += ((version, keys),)
-        while self._is_too_large():
+        while self._size > limits.TOUCHED_IDS_MAX and self._is_too_large():
             self.forget(self._recorded[0][0])
 
     def _is_too_large(self) -> bool:
         """The largest array does not count, or one huge write would conflict with all others."""
         excess = self._size - limits.TOUCHED_IDS_MAX
-        return excess > 0 and all(len(keys) < excess for _, keys in self._arrays)
+        return all(len(keys) < excess for _, keys in self._arrays)
 
     def forget(self, version: int) -> None:
         """Forget the keys written up to ``version``.
@@ -78,14 +79,17 @@ class ConflictLog:
 
     def has_later(self, since: int, keys: ConflictKeys) -> bool:
         """Whether a write after ``since`` that is not forgotten conflicts with ``keys``."""
+        if since >= self._newest:
+            return False
         if not isinstance(keys, set):
             later = takewhile(lambda pair: pair[0] > since, reversed(self._recorded.copy()))
             theirs = [as_array(found) for _, found in later]
             return bool(theirs) and _meet(np.concatenate(theirs), keys)
-        for key in keys:
-            if self._latest.get(opposite(key), 0) > since:
+        latest, arrays = self._latest, self._arrays
+        for key in opposites(keys):
+            if latest.get(key, 0) > since:
                 return True
-        return any(v > since and _meet(as_array(keys), found) for v, found in self._arrays)
+        return bool(arrays) and any(v > since and _meet(as_array(keys), one) for v, one in arrays)
 
 
 def write_conflict() -> ConflictError:

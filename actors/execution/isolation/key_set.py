@@ -5,7 +5,7 @@ from __future__ import annotations
 import numpy as np
 
 from rayft.graph.storage.distinct import among, distinct
-from rayft.graph.storage.writes.conflict_keys import SET_KEYS_MAX, ConflictKeys, opposite
+from rayft.graph.storage.writes.conflict_keys import SET_KEYS_MAX, ConflictKeys, opposite, opposites
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["KeySet", "as_array"]
@@ -20,10 +20,17 @@ class KeySet:
         self._small: set[int] = set()
         self._arrays: tuple[IntArray, ...] = ()  # each is less than half of the one before it
         for keys in parts:
-            self.add(keys)
+            if isinstance(keys, set):
+                self._small |= keys
+            else:
+                self.add(keys)
 
     def __bool__(self) -> bool:
         return bool(self._small or self._arrays)
+
+    @property
+    def is_large(self) -> bool:
+        return bool(self._arrays) or len(self._small) > 8 * SET_KEYS_MAX
 
     def add(self, keys: ConflictKeys) -> None:
         if isinstance(keys, set):
@@ -35,7 +42,8 @@ class KeySet:
         self._arrays = (*arrays, keys)
 
     def update(self, other: KeySet) -> None:
-        for keys in (other._small, *other._arrays):
+        self._small |= other._small
+        for keys in other._arrays:
             self.add(keys)
 
     def joined(self) -> ConflictKeys:
@@ -47,7 +55,7 @@ class KeySet:
     def opposites(self) -> KeySet:
         """The keys that conflict with these."""
         found = KeySet()
-        found._small = set(map(opposite, self._small))
+        found._small = opposites(self._small)
         if self._arrays:
             found._arrays = tuple([distinct(opposite(keys)) for keys in self._arrays])
         return found

@@ -24,6 +24,8 @@ from math import inf
 from operator import attrgetter
 from typing import Protocol
 
+from msgspec import Struct
+
 from rayft.actors import limits
 from rayft.actors.execution.isolation.key_set import KeySet
 from rayft.bolt import status as codes
@@ -36,6 +38,8 @@ _NO_KEYS = KeySet()
 _TICKET = attrgetter("ticket")
 # Of the transactions in a deadlock, the error names so many.
 _NAMED_MAX = 8
+# After so many statements, the keys that nobody holds any more are forgotten.
+_SEEN_TICKETS = 512
 
 
 class Owner(Protocol):
@@ -52,20 +56,18 @@ class Owner(Protocol):
     def idle_since(self) -> float: ...
 
 
-class _Entry:
+class _Entry(Struct, eq=False):
     """The locks of one transaction."""
 
-    statement = -1  # the last one that has asked
-    ticket = 0  # that statement's place in the queue, which it keeps when it runs again
-    kept = _NO_KEYS  # the locks of earlier statements
-    wanted = _NO_KEYS  # those of the last statement, which it holds unless it waits
-    opposed = _NO_KEYS  # the opposites of ``wanted``
+    owner: Owner
+    statement: int = -1  # the last one that has asked
+    ticket: int = 0  # that statement's place in the queue, which it keeps when it runs again
+    kept: KeySet = _NO_KEYS  # the locks of earlier statements
+    wanted: KeySet = _NO_KEYS  # those of the last statement, which it holds unless it waits
+    opposed: KeySet = _NO_KEYS  # the opposites of ``wanted``
     resume: Resume | None = None  # while it waits
     behind: _Entry | None = None  # it cannot go on before this one changes
-    blocks_since = inf
-
-    def __init__(self, owner: Owner) -> None:
-        self.owner = owner
+    blocks_since: float = inf
 
     def holds(self, keys: KeySet) -> bool:
         if self.kept is not _NO_KEYS and self.kept.meets(keys):
@@ -84,6 +86,9 @@ class WriteLocks:
         self._entries: dict[Owner, _Entry] = {}
         self._queue: list[_Entry] = []  # by ticket
         self._tickets = count()
+        # All keys that are held or wanted, and some that were. Most statements meet none of them,
+        # and need not look at each transaction. None while there is only one, or a large one.
+        self._seen: KeySet | None = None
 
     @property
     def waiting(self) -> int:
@@ -109,11 +114,19 @@ class WriteLocks:
                 if entry.wanted is not _NO_KEYS:
                     entry.kept = entry.kept or KeySet()
                     entry.kept.update(entry.wanted)
-            entry.wanted = keys
             if len(self._entries) == 1:
+                entry.wanted, self._seen = keys, None
                 return True
             entry.opposed = keys.opposites()
-            entry.behind = self._first_obstacle(entry)
+            may_meet = self._may_meet(entry.opposed)
+            entry.wanted = keys
+            if self._seen is not None and not keys.is_large and entry.ticket % _SEEN_TICKETS:
+                self._seen.update(keys)
+            else:
+                self._seen = None
+            if not (may_meet or self._queue):
+                return True
+            entry.behind = self._first_obstacle(entry) if may_meet else None
             is_granted = entry.behind is None
             changed = [waiter for waiter in self._queue if waiter.behind is entry]
             if not is_granted:
@@ -130,7 +143,19 @@ class WriteLocks:
         if len(self._queue) >= limits.LOCK_WAITERS_MAX:
             return False
         opposed = keys.opposites()
-        return any(e.holds(opposed) for e in self._entries.values() if not e.owner.autocommit)
+        return self._may_meet(opposed) and any(
+            e.holds(opposed) for e in self._entries.values() if not e.owner.autocommit
+        )
+
+    def _may_meet(self, opposed: KeySet) -> bool:
+        if self._seen is None:
+            parts = [keys for one in self._entries.values() for keys in (one.kept, one.wanted)]
+            if any(keys.is_large for keys in parts):
+                return True
+            self._seen = KeySet()
+            for keys in parts:
+                self._seen.update(keys)
+        return self._seen.meets(opposed)
 
     def release(self, owner: Owner) -> None:
         """Give up all locks of an owner. If it waits for some, it is resumed without them."""

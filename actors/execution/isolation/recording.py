@@ -13,12 +13,10 @@ A serializable transaction must always be able to run again. At the snapshot lev
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Callable
-from functools import cached_property
+from collections.abc import Callable, Sequence
 from math import inf
 from random import Random
-from typing import Any, cast
+from typing import Any
 
 from msgspec import Struct
 
@@ -49,18 +47,21 @@ SHOWN_CHARS_MAX = 200
 SHORT_STATEMENTS_MAX = 16
 # At the snapshot level, so many rows of a result that travels as columns can be compared.
 COLUMN_ROWS_MAX = 10_000
+# The keys of so many statements are kept apart, which takes more memory.
+_UNJOINED_MAX = 4_096
 
 _OUTSIDE = "it has used LOAD CSV, a user's function or a gds procedure, which must not run twice"
 # The ids that a statement has got, as (whether of nodes, first id, count).
-_Ranges = tuple[tuple[bool, int, int], ...]
+_Ranges = Sequence[tuple[bool, int, int]]
 
 
 class _Statement(Struct):
     prepared: Prepared
     parameters: bytes  # still encoded: decoded values take ten times the memory
     rows: SentRows
-    now: Moment
-    seed: int
+    # Both are drawn when the statement first asks, which most never do.
+    now: Moment | None = None
+    seed: int | None = None
     ids: _Ranges = ()
     # Whether it ran as generated code. A replay that ran otherwise could take ids and order rows
     # differently, and so cause a needless conflict.
@@ -69,37 +70,39 @@ class _Statement(Struct):
     is_elsewhere: bool = False  # a reader actor has its result
 
 
-class _LazyRandom:
-    """Stands for ``Random(seed)``, which takes as long to make as a small statement to run."""
+class _LazyRandom(Struct):
+    """Stands for a statement's ``Random``, which takes as long to make as a small one to run."""
 
-    def __init__(self, seed: int) -> None:
-        self._seed = seed
-
-    @cached_property
-    def _rng(self) -> Random:
-        return Random(self._seed)  # noqa: S311  # for rand(): no secret
+    statement: _Statement
+    seeds: Random
+    rng: Random | None = None
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._rng, name)
+        if self.rng is None:
+            if self.statement.seed is None:
+                self.statement.seed = self.seeds.getrandbits(128)
+            self.rng = Random(self.statement.seed)  # noqa: S311  # for rand(): no secret
+        return getattr(self.rng, name)
 
 
 class _Inputs(IdAllocator):
-    """Gives a statement its time and its new ids: those of its last run, if it had one."""
+    """Gives a statement its time, random numbers and new ids: those of its last run, if any."""
 
-    __slots__ = ("_earlier", "_now", "_source", "taken")
+    __slots__ = ("_reused", "_runtime", "_source", "_statement", "taken")
 
-    def __init__(self, source: IdAllocator) -> None:
-        self._source = source
+    def __init__(self, source: IdAllocator, runtime: Runtime) -> None:
+        self._source, self._runtime = source, runtime
 
     def begin(self, work: Transaction, statement: _Statement) -> None:
-        self._now = statement.now
-        self._earlier = deque(statement.ids) if statement.ids else None
+        self._statement, self._reused = statement, 0
         self.taken: list[tuple[bool, int, int]] = []
         # One for each: rows of an earlier statement may be read while a later one runs.
-        work.random = cast("Random", _LazyRandom(statement.seed))
+        work.random = _LazyRandom(statement, self._runtime.rng)  # type: ignore[assignment]
 
     def now(self) -> Moment:
-        return self._now
+        if self._statement.now is None:
+            self._statement.now = self._runtime.now()
+        return self._statement.now
 
     def nodes(self, count: int) -> int:
         return self._take(True, count, self._source.nodes)
@@ -108,24 +111,22 @@ class _Inputs(IdAllocator):
         return self._take(False, count, self._source.relationships)
 
     def _take(self, of_nodes: bool, count: int, new: Callable[[int], int]) -> int:
-        earlier = self._earlier
-        if earlier and earlier[0][0] == of_nodes and earlier[0][2] == count:
-            first = earlier.popleft()[1]
+        earlier, place = self._statement.ids, self._reused
+        if place < len(earlier) and earlier[place][::2] == (of_nodes, count):
+            first, self._reused = earlier[place][1], place + 1
         else:
             first = new(count)
         self.taken.append((of_nodes, first, count))
         return first
 
 
-class Written:
+class Written(Struct):
     """The conflict keys and unique keys of what a transaction has written on ``root``."""
 
-    __slots__ = ("_merged", "_root", "_steps", "entities", "unique")
-
-    def __init__(self, root: Root) -> None:
-        self._root = root
-        self._steps = self._merged = 0
-        self.entities, self.unique = KeySet(), KeySet()
+    root: Root
+    _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # of each statement
+    _steps: int = 0
+    _merged: int = 0
 
     def add_statement(self, whole: WriteSet) -> tuple[ConflictKeys, ConflictKeys]:
         """Add and return both kinds of keys of the steps that ``whole`` has gained."""
@@ -133,13 +134,18 @@ class Written:
         if self._steps:
             new = WriteSet(whole.steps[self._steps :], whole.merged[self._merged :])
         self._steps, self._merged = len(whole.steps), len(whole.merged)
-        entities, unique = conflict_keys(new), unique_keys(self._root, new)
-        self.entities.add(entities)
-        self.unique.add(unique)
-        return entities, unique
+        self._keys.append((conflict_keys(new), unique_keys(self.root, new)))
+        keys = self._keys[-1]
+        if len(self._keys) > _UNJOINED_MAX:
+            self.joined()
+        return keys
 
     def joined(self) -> tuple[ConflictKeys, ConflictKeys]:
-        return self.entities.joined(), self.unique.joined()
+        """Both kinds of keys of all statements."""
+        if len(self._keys) != 1:
+            entities = KeySet(*[keys for keys, _ in self._keys])
+            self._keys = [(entities.joined(), KeySet(*[keys for _, keys in self._keys]).joined())]
+        return self._keys[0]
 
 
 class Recording:
@@ -167,12 +173,11 @@ class Recording:
         self.serializable = serializable
         self.began = runtime.now()
         self._engine = engine
-        self._inputs = _Inputs(allocator)
+        self._inputs = _Inputs(allocator, runtime)
         self._limits = query_limits
         self._runtime = runtime
         self._statements: dict[int, _Statement] = {}  # by the ids of their requests
-        self._root = root
-        self._written: Written | None = None
+        self.written = Written(root)
         self.work = self._begin(root)
 
     def _begin(self, root: Root) -> Transaction:
@@ -188,12 +193,6 @@ class Recording:
             clock=self._inputs.now,
         )
 
-    @property
-    def written(self) -> Written:
-        if self._written is None:
-            self._written = Written(self._root)
-        return self._written
-
     # ----------------------------------------------------------------- recording
 
     def run(
@@ -203,10 +202,9 @@ class Recording:
 
         Raises ``GraphError``.
         """
-        runtime, work, inputs = self._runtime, self.work, self._inputs
+        work, inputs = self.work, self._inputs
         rows = SentRows(DIALECTS[sent.dialect], inf if self.serializable else COLUMN_ROWS_MAX)
-        seed = runtime.rng.getrandbits(128)
-        statement = self._last = _Statement(prepared, sent.parameters, rows, runtime.now(), seed)
+        statement = self._last = _Statement(prepared, sent.parameters, rows)
         if prepared.shape.analysed.uses_gds:
             self.note_outside_effect()
         inputs.begin(work, statement)
@@ -219,7 +217,7 @@ class Recording:
             inputs.begin(work, statement)
             work.code_generation = NEVER
             result = work.run(prepared, parameters)
-        statement.ids, statement.counters = tuple(inputs.taken), result.counters
+        statement.ids, statement.counters = inputs.taken, result.counters
         return result
 
     def keep(self, request_id: int, *, is_elsewhere: bool = False) -> SentRows | None:
@@ -309,8 +307,8 @@ class Recording:
             self._is_replaying = False
         self.check_movable()  # a procedure may have caught the error
         for statement, (result, ids) in zip(statements, runs, strict=True):
-            statement.rows.successor, statement.ids = result, tuple(ids)
-        self.work, self._root, self._written, self.has_moved = work, root, written, True
+            statement.rows.successor, statement.ids = result, ids
+        self.work, self.written, self.has_moved = work, written, True
         return True
 
     def _replay(

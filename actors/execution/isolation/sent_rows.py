@@ -7,6 +7,8 @@ from hashlib import blake2b
 from itertools import chain
 from typing import Any
 
+from msgspec import Struct
+
 from rayft.bolt.records import encode_records
 from rayft.bolt.versions import Dialect
 from rayft.graph.result import Batch, Result
@@ -18,25 +20,23 @@ __all__ = ["SentRows"]
 _KEPT_BYTES_MAX = 1_024
 
 
-class SentRows:
+class SentRows(Struct):
     """A digest of the RECORD messages of a result, however they were divided into replies.
 
     Rows that travel as columns must be encoded once more for it. That is done for ``columns_max``
     rows, after which the result can no longer be compared.
     """
 
-    count = 0
+    dialect: Dialect
+    columns_max: float = 0
+    count: int = 0
     has_more: bool | None = None  # whether rows follow these, if the client knows that
-    is_open = True  # the client may fetch more
-    is_comparable = True
+    is_open: bool = True  # the client may fetch more
+    is_comparable: bool = True
     # The same result in a newer state, without the rows that were sent. Its cursor goes on with it.
     successor: Result | None = None
-    _records = b""
+    _records: bytes = b""
     _digest: blake2b | None = None
-
-    def __init__(self, dialect: Dialect, columns_max: float = 0) -> None:
-        self.dialect = dialect
-        self._columns_max = columns_max
 
     def add(self, count: int, records: bytes) -> None:
         self.count += count
@@ -45,7 +45,7 @@ class SentRows:
             self._hashed()
 
     def add_columns(self, count: int, columns: Sequence[Any]) -> None:
-        self.is_comparable = self.is_comparable and self.count + count <= self._columns_max
+        self.is_comparable = self.is_comparable and self.count + count <= self.columns_max
         if self.is_comparable:
             lists = [one.to_list() if isinstance(one, Vector) else one for one in columns]
             self.add(count, encode_records(lists, count, self.dialect))

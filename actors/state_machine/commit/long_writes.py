@@ -151,6 +151,8 @@ class LongWrites:
             return False
         if recording.serializable:
             return recording.only_gds_writes and not work.write_set.empty
+        if work.write_set.entity_changes is not None and not work.write_set.projections:
+            return len(work.write_set.steps) > limits.LONG_WRITE_ROWS_MIN
         if work.write_set.has_schema:
             return _is_large(transaction.database)
         if work.write_set.projections or is_blind(work.write_set):

@@ -35,7 +35,7 @@ from rayft.graph.storage.writes.entity_checks import claimed_keys
 from rayft.graph.storage.writes.outcome import outcome
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["SET_KEYS_MAX", "ConflictKeys", "conflict_keys", "opposite", "unique_keys"]
+__all__ = ["SET_KEYS_MAX", "ConflictKeys", "conflict_keys", "opposite", "opposites", "unique_keys"]
 
 # A set, or an ascending array if there are more than SET_KEYS_MAX. A set of a million keys would be
 # made in one go, during which no other thread of the process runs.
@@ -59,6 +59,11 @@ Keys = TypeVar("Keys", int, IntArray)
 def opposite(key: Keys) -> Keys:
     """The conflict key, or keys, that another write set must not have beside ``key``."""
     return key ^ ((key & _ATTACHED) >> 2)
+
+
+def opposites(keys: set[int]) -> set[int]:
+    """The ``opposite`` of each key."""
+    return {key ^ ((key & _ATTACHED) >> 2) for key in keys}
 
 
 def conflict_keys(write_set: WriteSet) -> ConflictKeys:
