@@ -105,9 +105,11 @@ simulate:
 life:
 	$(PYTHON) -m tests.life --seeds $(SEEDS) --first $(FIRST)
 
-# Known bugs, put in one at a time: the simulator must find each within 200 seeds.
+# Known bugs, put in one at a time: the simulator must find each within 200 seeds, and so must
+# the test of a whole life find its own.
 mutations:
 	$(PYTHON) -m tests.simulation.mutations --seeds 200
+	$(PYTHON) -m tests.life.mutations
 
 # Real processes, real faults: every workload with every fault. As root, faults of networks too.
 nemesis:

@@ -63,6 +63,8 @@ def _command(directory: Path, confirmed: str | None) -> None:
     finally:
         recovery.close()
     click.echo(_done(found.server_id, cluster_id))
+    for name in recovery.damaged:
+        click.echo(f"The database '{name}' is damaged here. Restore a backup of it, or drop it.")
 
 
 def _server_id(directory: Path) -> int:

@@ -41,9 +41,12 @@ from rayft.actors.databases.directory import (
 from rayft.actors.databases.quota import Quota
 from rayft.actors.execution.isolation.conflicts import ConflictLog
 from rayft.actors.execution.isolation.locks import WriteLocks
+from rayft.actors.past.past import database_of
 from rayft.actors.past.pasts import Pasts
+from rayft.actors.past.shelf import FIRST_NUMBER
 from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
+from rayft.actors.storage.uploaded_blocks import UPLOAD
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.engine import Engine
@@ -57,7 +60,7 @@ from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored.roots import Lender
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
 
-__all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph"]
+__all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph", "owner_of"]
 
 READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
 # Databases in each comparison of digests besides those that were written.
@@ -91,6 +94,13 @@ def open_graph(
         root.changes = root.changes.set(LogSettings(record.capture, "", branch))
     root.database = record.uuid
     return root
+
+
+def owner_of(graph: int) -> int:
+    """The number of the database whose graph, base or past state has this number, or ``UPLOAD``."""
+    if graph <= FIRST_NUMBER:
+        return database_of(graph)
+    return graph if graph == UPLOAD else max(graph, ~graph)
 
 
 def _used_ids(root: Root) -> int:

@@ -63,6 +63,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     # The requests of commands need what the table of commands says.
     requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
     requests.StorageInfo: RULES[commands.ShowStorageInfo].need,
+    requests.EraseDeletedData: RULES[commands.EraseDeletedData].need,
     requests.FreeMemory: RULES[commands.FreeMemory].need,
     requests.Administer: RULES[commands.AddServer].need,
     requests.Settle: RULES[commands.ShowOutcome].need,

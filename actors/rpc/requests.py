@@ -26,6 +26,7 @@ __all__ = [
     "ChangeUsers",
     "Commit",
     "Discard",
+    "EraseDeletedData",
     "FindDatabase",
     "FreeMemory",
     "Identify",
@@ -250,6 +251,16 @@ class StorageInfo(Request, tag=21):
 
 class FreeMemory(Request, tag=28):
     """Have a server return the memory that it does not use. It answers when it has."""
+
+
+class EraseDeletedData(Request, kw_only=True, tag=29):
+    """Have a server erase what was deleted up to log index ``after``, or later, from its files.
+
+    The reply has the index of a clean checkpoint, and the rows of what may still hold values.
+    """
+
+    only: str = ""  # the one database whose graph is rewritten; empty for all
+    after: int = 0
 
 
 class Administer(Request, kw_only=True, tag=22):

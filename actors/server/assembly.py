@@ -53,7 +53,7 @@ from rayft.actors.state_machine.quarantine import QuarantinedMachine, open_case,
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine, WitnessReplica
-from rayft.actors.storage.damage import DamageError
+from rayft.actors.storage.damage import DamageError, raise_damage
 from rayft.actors.storage.data_directory import Identity
 from rayft.actors.storage.disk import Disk
 from rayft.actors.storage.neighbour_files import NeighbourFiles
@@ -258,7 +258,7 @@ class Assembly:
                 saved, graphs = files.saved if files else None, self.replica.loads_graphs
                 meta, roots = self.snapshots.read(name, saved, graphs=graphs)
                 if meta.log_format >= formats.REPAIR:
-                    self.snapshots.blocks.damage.on_missing = _raise_damage
+                    self.snapshots.blocks.damage.on_missing = raise_damage
                 self.replica.restore(meta, roots)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
             except DamageError as error:  # in the upload of a restore
@@ -292,7 +292,7 @@ class Assembly:
     def _watch_files(self) -> None:
         """Set up the repair of the damage that is found from now on."""
         blocks = self.snapshots.blocks
-        self._upkeep = Upkeep(
+        self.upkeep = Upkeep(
             self.machine_thread,
             self.snapshots,
             self._around.spawn,
@@ -311,7 +311,7 @@ class Assembly:
         is_too_early = self.replica.format < formats.REPAIR and self._other_members()
         if is_too_early or not self.machine.has_graph:
             self._on_damage(what)
-        self._upkeep.repairer.on_missing(name, what)
+        self.upkeep.repairer.on_missing(name, what)
 
     def _on_rot(self, what: str) -> None:
         """Restart, because memory may hold what was read of a block after it went bad."""
@@ -329,7 +329,7 @@ class Assembly:
             with self._reporting:
                 self.diverged(Divergence(index, index, what))
             self._around.fail(Diverged(what))
-        self._upkeep.repairer.beyond_repair = what
+        self.upkeep.repairer.beyond_repair = what
         raise DamageError(
             f"The data directory of server {self.server_id} is damaged: {what}. No other server "
             "has a copy. Restore a backup into a new cluster."
@@ -499,6 +499,9 @@ class Assembly:
     def free_memory(self, done: Callable[[], None]) -> None:
         self.reclaimer.free(done)
 
+    def erase(self, database: int | None, after: int, done: Callable[..., None]) -> None:
+        self.upkeep.erasure.request(database, after, done)
+
     def new_id(self) -> str:
         return self._around.new_cluster_id()
 
@@ -565,7 +568,7 @@ class Assembly:
         self.reclaimer.sweep()
         self.machine_thread.worker.submit(self._scrubber.sweep)
         if self.case is None:
-            self.machine_thread.worker.submit(self._upkeep.sweep)
+            self.machine_thread.worker.submit(self.upkeep.sweep)
         self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
         self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
         self._unheard_due = True
@@ -609,7 +612,3 @@ class Assembly:
             log.warning("no leader", term=self.core.term)
         elif leader != self.settings.server_id:
             log.info("new leader", leader=leader, term=self.core.term)
-
-
-def _raise_damage(name: bytes, what: str) -> NoReturn:
-    raise DamageError(what)

@@ -24,6 +24,7 @@ from typing import Any
 
 from msgspec import structs
 
+from rayft.actors import formats
 from rayft.actors.databases.directory import SYSTEM, DatabaseRecord, encode_records, not_found
 from rayft.actors.errors import OLDER, NotLeader
 from rayft.actors.execution import running_transactions
@@ -40,6 +41,7 @@ from rayft.actors.rpc.requests import ANY_STALENESS, Request, StateRequest
 from rayft.actors.server.administration_server import AdminRequest
 from rayft.actors.server.outcome_reply import outcome_reply
 from rayft.actors.state_machine.call_in_transactions import BatchedRun
+from rayft.actors.state_machine.quarantine import QuarantinedMachine
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.user_registry import identity, shown_users
 from rayft.actors.storage.backup_file import LogPlace
@@ -453,6 +455,20 @@ class Dispatcher:
         reply = _packed(context, True)
         self._machine.host.free_memory(partial(self._executor.reply, context, reply))
 
+    def _erase(self, context: RequestContext) -> None:
+        request, machine = context.request_as(requests.EraseDeletedData), self._machine
+        if isinstance(machine, QuarantinedMachine):
+            raise NotLeader("This server is in quarantine.")
+        formats.require(formats.REPAIR, machine.replica.format, "An erasure")
+        number = None
+        if request.only and machine.has_graph:
+            number = machine.replica.databases.named(request.only).record.number
+
+        def answer(*result: Any) -> None:
+            self._executor.reply(context, _packed(context, list(result)))
+
+        machine.host.erase(number, request.after, answer)
+
     def _unknown(self, context: RequestContext) -> None:
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
 
@@ -509,6 +525,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.StorageInfo: Dispatcher._storage_info,
     requests.Restart: lambda self, context: self._inform(context.request),
     requests.FreeMemory: Dispatcher._free_memory,
+    requests.EraseDeletedData: Dispatcher._erase,
     requests.Administer: Dispatcher._administer,
     requests.Vouch: Dispatcher._vouch,
     requests.Backup: Dispatcher._backup,

@@ -579,6 +579,18 @@ class MachineThread:
 
         self._spawn("neighbours", save)
 
+    def remove_saved_indexes(self, numbers: set[int]) -> bool:
+        """Remove the saved HNSW graphs of these databases, and of dropped ones.
+
+        Returns False, and removes none, while some are being saved.
+        """
+        files, databases = self._neighbours, self.machine.replica.databases
+        if files is not None and self._neighbours_at < inf:
+            for number in files.numbers():
+                if number in numbers or databases.get(number) is None:
+                    files.of(number).save(())
+        return self._neighbours_at < inf
+
     def install(self, name: str, mark: SnapshotMark) -> None:
         """Load a snapshot that has arrived from the leader, and take its state."""
 

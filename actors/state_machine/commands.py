@@ -163,7 +163,8 @@ class CommandQueue:
             executor.reply(context, context.reply(Status.DONE, replica.applied_index, _UNCHANGED))
             return
         formats.require(formats.DATABASES, replica.format, "A change of databases")
-        if self._writer.room.disk_refusal and not decided.dropped:
+        creates = any(replica.databases.get(record.number) is None for record in decided.stored)
+        if self._writer.room.disk_refusal and creates and not decided.dropped:
             raise no_room(self._writer.room.disk_refusal)
         payload = log_commands.encode_databases(DatabasesChanged(decided, transaction_id(context)))
         self._writer.turn()  # or a stream of such changes would hold up writes for good

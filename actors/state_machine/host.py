@@ -47,6 +47,9 @@ class Host(Protocol):
     def free_memory(self, done: Callable[[], None]) -> None:
         """Return the memory that is not in use to the operating system, and then call ``done``."""
 
+    def erase(self, database: int | None, after: int, done: Callable[..., None]) -> None:
+        """Queue an erasure of deleted data (``server/repair/erasure.py``)."""
+
     def new_id(self) -> str:
         """Draw 32 hexadecimal digits, to name a new cluster or a restore."""
 

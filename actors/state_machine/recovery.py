@@ -21,18 +21,22 @@ from __future__ import annotations
 import json
 import os
 import secrets
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
+from rayft.actors import formats
 from rayft.actors.errors import DirectoryRefused
+from rayft.actors.execution.database import owner_of
 from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 from rayft.actors.state_machine.quarantine import is_open_case
 from rayft.actors.state_machine.replica import Replica
+from rayft.actors.storage.damage import DamageError, raise_damage
 from rayft.actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
 from rayft.actors.storage.disk import FileDisk
-from rayft.actors.storage.snapshots import SnapshotStore
+from rayft.actors.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.storage.wal import Recovered, WriteAheadLog
 from rayft.graph.storage.cdc.change_log import OFF
 
@@ -82,6 +86,7 @@ class Recovery:
         if DataDirectory.inspect(path, server_id) is None:
             raise DirectoryRefused(f"{path} is not a data directory of rayft: nothing to recover.")
         self.path = path
+        self.damaged: list[str] = []  # the databases that ``run`` could not bring along
         self._lock = DataDirectory.lock(path)
         try:
             self._identity = self._read_identity(server_id)
@@ -187,16 +192,14 @@ class Recovery:
         # Changes may be lost that others have read: their positions are not taken for new ones.
         for database in replica.databases:
             if database.record.capture != OFF:
-                head = database.head
-                head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
-                database.set_view_to_head()
-                database.set_changed()
-        captured = replica.capture()
-        assert captured is not None
-        meta, roots = captured
+                with suppress(DamageError):  # it cannot be copied either
+                    head = database.head
+                    head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
+                    database.set_view_to_head()
+                    database.set_changed()
         for part in ("", *_PARTS):
             _empty(disk, f"{RECOVERING}/{part}".rstrip("/"))
-        SnapshotStore(disk, f"{RECOVERING}/snapshots").write(meta, roots)
+        meta = self._save(replica, SnapshotStore(disk, f"{RECOVERING}/snapshots"))
         wal = WriteAheadLog(disk, f"{RECOVERING}/raft")
         wal.open()
         wal.append(HardState(term, me), (), SnapshotMark(meta.index, meta.term))
@@ -204,12 +207,33 @@ class Recovery:
         wal.close()
         disk.replace(_PLAN, json.dumps(asdict(plan)).encode())
 
+    def _save(self, replica: Replica, snapshots: SnapshotStore) -> SnapshotMeta:
+        """Write a snapshot, in which damaged databases are suspended and have no graphs."""
+        databases = replica.databases
+        while True:
+            captured = replica.capture()
+            assert captured is not None
+            meta, roots = captured
+            whole = {n: root for n, root in roots.items() if owner_of(n) not in databases.suspended}
+            try:
+                snapshots.write(meta, whole)
+            except DamageError as error:
+                if error.graph is None or (damaged := databases.get(owner_of(error.graph))) is None:
+                    raise
+                databases.suspend(damaged)
+            else:
+                self.damaged = [database.name for database in databases if database.is_suspended]
+                return meta
+
     def _state(self, restored: Restored) -> Replica:
         replica = Replica()
         snapshots = SnapshotStore(_ReadOnlyDisk(self.path))
         name = snapshots.newest()
         if name is not None:
-            replica.restore(*snapshots.read(name))
+            meta, roots = snapshots.read(name)
+            if meta.log_format >= formats.REPAIR:
+                snapshots.blocks.damage.on_missing = raise_damage
+            replica.restore(meta, roots)
         for entry in restored.entries:
             replica.apply(entry)
         return replica

@@ -3,9 +3,10 @@
 Every server tells the leader twice a second how much room it has. Reads go on whatever is full, and
 writes do as soon as there is room again.
 
-*Disks.* A log that cannot be written ends the process. So a leader refuses all writes while its own
+*Disks.* A log that cannot be written ends the process. So a leader refuses new data while its own
 disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while those with room are no majority. A
-leader without room hands over as soon as another server has said that it has some.
+leader without room hands over as soon as another server has said that it has some. What is left is
+a reserve for writes that add nothing, and for the checkpoints that then free the space.
 
 *Memory.* Every voter applies every write, so the one with the least room decides, and another
 leader would not help. Only writes that add data are refused. Large ones are refused first
@@ -59,6 +60,8 @@ _ENTRY_BYTES = 256
 REFUSED_SECONDS = 10.0
 # What a server needs for a moment to apply a deletion, for each of its bytes in the log.
 _APPLIED_PER_BYTE = 10
+# Deletions leave one part in so many of the disks' reserve, for elections and for drops.
+_LAST_DISK_PARTS = 16
 _MIB = 2**20
 
 
@@ -125,7 +128,7 @@ class RoomWatch:
         self._tries = 0
         self._troubled = False  # the log has said that memory is short
         self._admitted: list[tuple[int, int, float]] = []  # large writes: index, bytes, when
-        self.disk_refusal = ""  # why this leader takes no writes at all
+        self.disk_refusal = ""  # why this leader takes no writes that add data
         pool.admit = self.check_growth
 
     # ----------------------------------------------------------------- reports
@@ -151,7 +154,8 @@ class RoomWatch:
         self._log_memory(now)
         leads = bool(self._replica.leading_term)
         self.disk_refusal = self._disk_refusal() if leads else ""
-        self._pool.refusing = leads and any(room.memory_full for _, room in self._voters())
+        is_full = leads and any(room.memory_full for _, room in self._voters())
+        self._pool.refusing = is_full or bool(self.disk_refusal)
         understood = has_graph and self._replica.format >= formats.MEMORY_REPORTS
         return [disk, memory] if understood else [disk]
 
@@ -218,9 +222,27 @@ class RoomWatch:
         if growth := growth_bytes(database.head, write_set):
             growth = max(growth, encoded_bytes)
             self.check_growth(growth)
-        elif encoded_bytes > _MIB:
-            self._check_removal(_APPLIED_PER_BYTE * encoded_bytes)
+        else:
+            self._use_disk_reserve(encoded_bytes)
+            if encoded_bytes > _MIB:
+                self._check_removal(_APPLIED_PER_BYTE * encoded_bytes)
         return growth
+
+    def has_disk_reserve(self, size_bytes: int = 0) -> bool:
+        """Whether the logs of this leader and of a majority have room for what frees space."""
+        least = limits.DISK_FREE_BYTES_MIN // _LAST_DISK_PARTS + size_bytes
+        short = [room for _, room in self._voters() if room.disk_free < least]
+        has_room = self._own.disk_free >= least and 2 * len(short) < len(self._host.voters())
+        return has_room or not self.disk_refusal
+
+    def _use_disk_reserve(self, encoded_bytes: int) -> None:
+        if not self.has_disk_reserve(2 * encoded_bytes):  # a past or a change log repeats it
+            raise no_room(
+                "The disks are nearly full, and their reserve has no room for this write. Nothing "
+                "was done. Delete less at once, drop a database, or free some disk space."
+            )
+        for _, room in self._voters() if self.disk_refusal else ():
+            room.disk_free -= encoded_bytes  # until its next report
 
     def _check_removal(self, size_bytes: int) -> None:
         """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""
@@ -251,6 +273,8 @@ class RoomWatch:
 
     def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
         """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
+        if size_bytes and self.disk_refusal:
+            raise no_room(self.disk_refusal)
         small = size_bytes <= SMALL_GROWTH_BYTES
         if not size_bytes or (small and not self._pool.refusing):
             return
@@ -313,6 +337,6 @@ def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> str:
 def _disk_text(who: str, free: int) -> str:
     return (
         f"The disk of {who} is nearly full: {free // _MIB} MiB are free, "
-        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are kept. Nothing was done. Reads go on; free "
-        "some disk space, and writes are accepted again."
+        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are kept. Nothing was done. Reads go on. "
+        "Delete data, drop a database or free some disk space, and writes are accepted again."
     )

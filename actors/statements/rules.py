@@ -87,6 +87,7 @@ RULES: Final[Mapping[type[c.Action], Rule]] = {
     c.ShowRaftInfo: Rule(ExecutedBy.ONE_SERVER, Right.READ),
     c.ShowStorageInfo: Rule(ExecutedBy.ALL_SERVERS, Right.READ),
     c.FreeMemory: Rule(ExecutedBy.ALL_SERVERS, _P.SERVER_MANAGEMENT),
+    c.EraseDeletedData: replace(_ALONE, executor=ExecutedBy.ALL_SERVERS),
     c.ShowVersion: _FOR_EVERYBODY,
     c.CreateUser: replace(_DEFERRED, need=_P.CREATE_USER),
     c.AlterUser: replace(_DEFERRED, need=_P.ALTER_USER),

@@ -69,6 +69,11 @@ class BlockDirectory:
         with self._lock:
             return self._base_name, self.base
 
+    def has_old_files_open(self) -> bool:
+        """Whether something still refers to a file that the base does not use."""
+        with self._lock:
+            return any(number not in self.base.files for number in self._open)
+
     def room_bytes(self) -> int:
         """How much a checkpoint may still write. One that frees space uses most of the reserve."""
         parts = 8 if self.frees_space else 2

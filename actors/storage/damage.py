@@ -12,7 +12,7 @@ from typing import NoReturn, TypeAlias
 from rayft.bolt.status import DATABASE_UNAVAILABLE
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["Damage", "DamageError", "OnDamage", "UnderRepair", "placeholder"]
+__all__ = ["Damage", "DamageError", "OnDamage", "UnderRepair", "placeholder", "raise_damage"]
 
 # Is told what is damaged. It raises an error, or ends the process.
 OnDamage: TypeAlias = Callable[[str], NoReturn]
@@ -55,6 +55,11 @@ class Damage:
     def forget(self, name: bytes) -> None:
         self.missing.pop(name, None)
         self.lost.discard(name)
+
+
+def raise_damage(name: bytes, what: str) -> NoReturn:
+    """The ``on_missing`` of a store that nobody repairs, and whose user goes on."""
+    raise DamageError(what)
 
 
 def placeholder(name: bytes, size: int) -> bytes:

@@ -142,6 +142,10 @@ class SnapshotStore:
                     disk.remove(self._path(name))
         self.blocks = BlockDirectory(disk, directory, lambda what: self.on_damage(what))
 
+    @property
+    def disk(self) -> Disk:
+        return self._disk
+
     def names(self) -> list[str]:
         """Names of the snapshots, the oldest first."""
         return [n for n in self._disk.names(self.directory) if n.endswith(".snapshot")]

@@ -6,7 +6,7 @@ from random import Random
 
 from little_cluster import Server
 
-from rayft.actors.server.repair.owners import owner_of
+from rayft.actors.execution.database import owner_of
 from rayft.actors.storage.block_files import Place, file_name
 from rayft.graph.storage.stored.blocks import block_name, blocks_of
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -92,6 +94,21 @@ class Site(BoltCluster):
             self._ahead = self.cluster.now - self._loop.time()
 
         self.do(skip)
+
+    @contextmanager
+    def hurrying(self) -> Iterator[None]:
+        """Let the servers' clock run fast, for a statement that waits for their periodic work."""
+
+        async def hurry() -> None:
+            while True:
+                self._ahead += 0.05
+                await asyncio.sleep(0.002)
+
+        task = asyncio.run_coroutine_threadsafe(hurry(), self._loop)
+        try:
+            yield
+        finally:
+            task.cancel()
 
     def until(self, is_done: Callable[[], object], what: str) -> None:
         """Skip time until a condition holds, which may run statements."""

@@ -17,6 +17,7 @@ from rayft.actors.gateway.commands import (
     current_database,
     database_tables,
     databases,
+    erasure,
     query_statistics,
     role_tables,
     servers,
@@ -64,6 +65,7 @@ async def _no_effect(context: Context, action: c.NoEffect) -> Table:
 # Each function returns its rows, or None if it has changed users or settings.
 FUNCTIONS: Final[Mapping[type, Callable[[Context, Any], Awaitable[Table | None]]]] = {
     **servers.FUNCTIONS,
+    **erasure.FUNCTIONS,
     **users.FUNCTIONS,
     **user_tables.FUNCTIONS,
     **role_tables.FUNCTIONS,

@@ -10,6 +10,7 @@ from math import inf
 from typing import TypeVar
 
 from rayft.actors import limits
+from rayft.actors.execution.database import owner_of
 from rayft.actors.rpc.repair_messages import (
     BlocksFound,
     BlocksWanted,
@@ -19,7 +20,6 @@ from rayft.actors.rpc.repair_messages import (
 )
 from rayft.actors.server.repair.jobs import Job, Runner
 from rayft.actors.server.repair.lending import NAMES_MAX
-from rayft.actors.server.repair.owners import owner_of
 from rayft.actors.storage.block_directory import BlockDirectory
 from rayft.actors.storage.block_files import MappedBlock
 from rayft.actors.storage.block_table import BlockTable, Row

@@ -1,25 +1,16 @@
-"""Which databases the graphs and blocks of a checkpoint belong to."""
+"""Which databases the blocks of a checkpoint belong to."""
 
 from __future__ import annotations
 
 from collections.abc import Set
 from functools import cache
 
-from rayft.actors.past.past import database_of
-from rayft.actors.past.shelf import FIRST_NUMBER
+from rayft.actors.execution.database import owner_of
 from rayft.actors.storage.checkpoint import Checkpoint
-from rayft.actors.storage.uploaded_blocks import UPLOAD
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.stored.blocks import Directory
 
-__all__ = ["owner_of", "owners_of"]
-
-
-def owner_of(graph: int) -> int:
-    """The number of the database whose graph, base or past state has this number, or ``UPLOAD``."""
-    if graph <= FIRST_NUMBER:
-        return database_of(graph)
-    return graph if graph == UPLOAD else max(graph, ~graph)
+__all__ = ["owners_of"]
 
 
 def owners_of(names: Set[bytes], checkpoint: Checkpoint) -> set[int]:

@@ -9,6 +9,7 @@ from math import inf
 from typing import NoReturn
 
 from rayft.actors import formats
+from rayft.actors.execution.database import owner_of
 from rayft.actors.logs import log
 from rayft.actors.raft.messages import TransferLeadership
 from rayft.actors.rpc.peer_messages import SendNote
@@ -21,7 +22,7 @@ from rayft.actors.rpc.repair_messages import (
 from rayft.actors.server.repair.fetching import Fetching, PartialCopy
 from rayft.actors.server.repair.jobs import Job, Runner
 from rayft.actors.server.repair.lending import Lending
-from rayft.actors.server.repair.owners import owner_of, owners_of
+from rayft.actors.server.repair.owners import owners_of
 from rayft.actors.server.repair.rebuilding import Rebuilder, SideReplica
 from rayft.actors.server.threads import MachineThread
 from rayft.actors.state_machine.events import NOBODYS_TOKEN

@@ -57,8 +57,13 @@ class Space:
         with suppress(GraphError), self.using_reserve():
             yield from self.checkpoint()
             yield from self.empty_files(DEAD_PART)
-        self._machine.executor.memory.freed()  # an old state keeps its files open
+        self.close_old_files()
         self._freed_at, self._due_at = self._thread.saved_count, self._clock() + PAUSE_SECONDS
+
+    def close_old_files(self) -> None:
+        """Collect garbage if that may hold a removed file, whose space is not free before."""
+        if self._blocks.has_old_files_open():
+            self._machine.executor.memory.release()
 
     @contextmanager
     def using_reserve(self) -> Iterator[None]:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Sequence
 
 from rayft.actors.raft.messages import Entry
 from rayft.actors.rpc.repair_messages import RepairNote
+from rayft.actors.server.repair.erasure import Erasure
 from rayft.actors.server.repair.jobs import Runner
 from rayft.actors.server.repair.rebuilding import Rebuilder
 from rayft.actors.server.repair.repairing import Repairer
@@ -35,12 +36,17 @@ class Upkeep(Observer):
         self._rebuilder = rebuilder = Rebuilder(thread.machine)
         self._space = Space(thread, snapshots)
         self.repairer = Repairer(thread, snapshots, rebuilder, self._repairing, members, connected)
+        self.erasure = Erasure(thread, snapshots, self._space, rebuilder, self._freeing)
         thread.observer = self
 
     def sweep(self) -> None:
         self._resume()
         self.repairer.sweep()
-        if not self._freeing.is_busy and self._space.is_due:
+        if self._freeing.is_busy:
+            return
+        if self.erasure.waiting:
+            self._freeing.start(self.erasure.run())
+        elif self._space.is_due:
             self._freeing.start(self._space.free())
 
     def _resume(self) -> None:

@@ -11,7 +11,7 @@ from functools import partial
 
 from rayft.actors.execution.context import OpenTransaction, RequestContext, Stage
 from rayft.actors.execution.executor import Executor
-from rayft.actors.execution.failures import failure, no_room, transaction_gone
+from rayft.actors.execution.failures import failure, transaction_gone
 from rayft.actors.execution.isolation.key_set import KeySet
 from rayft.actors.execution.projections import changes_only_catalog
 from rayft.actors.rpc.requests import Begin, ChangeLog, Settle
@@ -53,7 +53,6 @@ class Intake:
     executor: Executor
     changes: ChangeStream
     long_writes: LongWrites
-    disk_refusal: str
     resubmit: Callable[[RequestContext], None]
     _statements: list[RequestContext] = field(default_factory=list)  # autocommit, yet to be run
     _locked: dict[RequestContext, KeySet] = field(default_factory=dict)
@@ -84,8 +83,6 @@ class Intake:
         if type(request) is Settle:  # it is answered on a full disk, too, since it is small
             settle(context, self.replica, self.entry)
             return
-        if self.disk_refusal:
-            raise no_room(self.disk_refusal)
         if type(request) is ChangeLog:
             self._change_log(context)
             return

@@ -269,7 +269,6 @@ class Writer:
                 self._executor,
                 self._changes,
                 self.long_writes,
-                self.room.disk_refusal,
                 self._resubmit,
             ).take(group, finished)
         if batch.answers:
@@ -332,7 +331,7 @@ class Writer:
         """Propose an empty entry if the log would otherwise end just before ``index``."""
         replica = self._replica
         is_needed = replica.applied_index + 1 == index and not replica.pending
-        if is_needed and self.has_room() and not self.room.disk_refusal:
+        if is_needed and self.has_room() and self.room.has_disk_reserve():
             self.propose(log_commands.encode_transactions((), ()))
 
     def propose_directory(

@@ -480,6 +480,11 @@ class ShowPast(Action):
 
 
 @dataclass(frozen=True, slots=True)
+class EraseDeletedData(Action):
+    name: Text | None
+
+
+@dataclass(frozen=True, slots=True)
 class ErasePast(Action):
     name: Text
 

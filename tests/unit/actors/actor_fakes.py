@@ -79,7 +79,8 @@ class MemoryDisk:
         self.directories.add(path)
 
     def names(self, directory: str) -> list[str]:
-        assert directory in self.directories
+        if directory not in self.directories:
+            raise FileNotFoundError(directory)
         return sorted(p.partition("/")[2] for p in self.files if p.startswith(directory + "/"))
 
     def read(self, path: str, offset: int = 0, size: int = -1) -> bytes:

@@ -13,6 +13,7 @@
     SHOW PAST [OF database] [YIELD ... | WHERE ...]
     RESET DATABASE name TO position
     ERASE PAST OF database
+    ERASE DELETED DATA [FROM database]
 
 A position is a moment or a bookmark, as a string or a parameter.
 """
@@ -26,6 +27,7 @@ from rayft.graph.cypher.syntax.commands import (
     Action,
     CreateBranch,
     DropBranch,
+    EraseDeletedData,
     ErasePast,
     MergeBranch,
     ResetBranch,
@@ -83,6 +85,10 @@ def _erase(reader: Reader) -> Action:
     return ErasePast(reader.dashed_name())
 
 
+def _erase_deleted(reader: Reader) -> Action:
+    return EraseDeletedData(reader.dashed_name() if reader.accept("FROM") else None)
+
+
 _CREATE: Final = (
     "CREATE [OR REPLACE] BRANCH name [IF NOT EXISTS] [FROM database] "
     "[AS OF '2026-12-26T14:05:00Z'] [EXPIRES IN 2 HOURS]"
@@ -122,4 +128,5 @@ BRANCH_FORMS: Final = (
     ),
     Form("RESET DATABASE", _reset_database, "RESET DATABASE name TO '2026-12-26T14:05:00Z'"),
     Form("ERASE PAST", _erase, "ERASE PAST OF database"),
+    Form("ERASE DELETED DATA", _erase_deleted, "ERASE DELETED DATA [FROM database]"),
 )

@@ -13,9 +13,11 @@ import pytest
 from little_cluster import LittleCluster
 
 from rayft.actors.cli.recovery_command import recover
+from rayft.actors.databases.changes import CreateDatabase, encode_change
 from rayft.actors.errors import DirectoryRefused, DiskFailure
 from rayft.actors.raft.membership import MemberRole
 from rayft.actors.rpc.replies import Status
+from rayft.actors.rpc.requests import ChangeDatabases
 from rayft.actors.state_machine import recovery
 from rayft.actors.state_machine.divergence import Divergence
 from rayft.actors.state_machine.quarantine import open_case
@@ -30,12 +32,15 @@ SURVIVOR = 2
 class Ground:
     """Three servers on real directories, of which one survives."""
 
-    def __init__(self, root: Path, **settings: Any) -> None:
+    def __init__(self, root: Path, *, tenant: bool = False, **settings: Any) -> None:
         self.paths = {i: root / f"server-{i}" for i in (1, 2, 3)}
         for path in self.paths.values():
             path.mkdir()
         disks = {i: FileDisk(path) for i, path in self.paths.items()}
         self.cluster = LittleCluster(3, disks=disks, **settings)
+        if tenant:
+            self.cluster.ask(ChangeDatabases, change=encode_change(CreateDatabase("tenant")))
+            self.cluster.write("CREATE ({text: 'needle'})", database="tenant")
         for number in range(30):
             self.cluster.write(f"CREATE (:N {{x: {number}}})", idempotency_key=b"write %d" % number)
         self.cluster.pass_time(1.0)
@@ -234,3 +239,16 @@ def test_interrupted_anywhere_it_can_be_finished(
         assert ground.identity().cluster_id == new_id != identity.cluster_id
         assert digest(ground.start().leader().view()) == ground.digest
     assert fail_at > 10 and refused > 3
+
+
+def test_a_damaged_database_does_not_keep_the_others_from_being_recovered(tmp_path: Path) -> None:
+    ground = Ground(tmp_path, tenant=True, log_size_snapshot_threshold=10)
+    for file in ground.path.glob("snapshots/*.blocks"):
+        file.write_bytes(file.read_bytes().replace(b"needle", b"noodle"))
+    recovered = Recovery(ground.path, SURVIVOR)
+    recovered.run("now")
+    recovered.close()
+    assert recovered.damaged == ["tenant"]
+    cluster = ground.start()
+    assert digest(cluster.leader().view()) == ground.digest
+    assert b"Restore a backup" in cluster.write("CREATE ()", database="tenant").body

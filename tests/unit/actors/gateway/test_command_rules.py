@@ -98,6 +98,7 @@ EXAMPLES = [
     "RESTORE DATABASE CANCEL",
     "RESTORE DATABASE PART",
     "FREE MEMORY",
+    "ERASE DELETED DATA",
     "CREATE SNAPSHOT",
     "CALL dbms.routing.getRoutingTable($map)",
     "CALL dbms.cluster.routing.getRoutingTable({})",
