@@ -249,7 +249,9 @@ class Replica:
         if not database.is_suspended:
             try:
                 for encoded in write_sets:
-                    database.apply(decode_write_set(encoded), encoded)
+                    write_set = decode_write_set(encoded)
+                    write_set.is_checked = True
+                    database.apply(write_set, encoded)
                 self._show_head(database)
                 return
             except DamageError:

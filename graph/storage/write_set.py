@@ -237,6 +237,8 @@ class WriteSet:
     log_settings: bytes = b""
     # Changes of the graph catalog, which are independent of the steps.
     projections: tuple[CatalogChange, ...] = ()
+    # The leader has applied it to the same graph, so its constraints are not checked again.
+    is_checked: bool = field(default=False, compare=False)
 
     @property
     def empty(self) -> bool:

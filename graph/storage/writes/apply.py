@@ -46,7 +46,7 @@ from rayft.graph.storage.write_set import (
     names_in,
 )
 from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_on
-from rayft.graph.storage.writes.entity_checks import surely_valid
+from rayft.graph.storage.writes.entity_checks import references_hold, surely_valid
 from rayft.graph.storage.writes.index_upkeep import (
     entries_before,
     index_created,
@@ -57,7 +57,7 @@ from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, wit
 from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_many_keys
 from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
-from rayft.graph.storage.writes.validate import dangling, validate
+from rayft.graph.storage.writes.validate import check_references, dangling, validate
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply"]
@@ -88,7 +88,10 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     if changes is None:
         split = with_single_changes(write_set)
         changes = split.entity_changes
-    if changes is None or not surely_valid(root, changes, partial):
+    if write_set.is_checked:  # missing entities show that this root has diverged
+        if changes is None or not references_hold(root, changes, partial=True):
+            check_references(root, write_set)
+    elif changes is None or not surely_valid(root, changes, partial):
         validate(root, write_set, partial)
     steps = split.steps
     is_small = changes is not None and len(steps) <= _REDONE_STEPS_MAX

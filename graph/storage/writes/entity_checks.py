@@ -30,12 +30,12 @@ from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, UNIQUE, ConstraintInfo, IndexInfo
 
-__all__ = ["claimed_keys", "have_required_properties", "surely_valid"]
+__all__ = ["claimed_keys", "have_required_properties", "references_hold", "surely_valid"]
 
 
 def surely_valid(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
     """Whether ``root`` can certainly take the changes. ``partial`` is as for ``Root.apply``."""
-    if not _references_hold(root, changes, partial):
+    if not references_hold(root, changes, partial):
         return False
     if not root.schema.constraints:
         return True
@@ -55,7 +55,7 @@ def claimed_keys(root: IndexReads, changes: Sequence[EntityChange]) -> Iterator[
     return _claims(root, _outcomes(root, changes))
 
 
-def _references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
+def references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
     """Whether new ids are new, all other ids exist, and no deleted node keeps a relationship."""
     alive, table = root.alive, root.table
     nodes: set[int] = set()

@@ -37,7 +37,7 @@ from rayft.graph.storage.write_set import (
 from rayft.graph.storage.writes.constraints import check_required, check_unique
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["check_connected", "dangling", "validate"]
+__all__ = ["check_connected", "check_references", "dangling", "validate"]
 
 _DELETIONS = frozenset([DeleteNodes, DeleteRelationships, NodeDeleted, RelationshipDeleted])
 
@@ -53,6 +53,11 @@ def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> None:
         check_unique(root, write_set, changed)
         if not partial:
             check_required(root, write_set)
+
+
+def check_references(root: IndexReads, write_set: WriteSet) -> None:
+    """Raise ``GraphError`` if a write set needs a missing entity, or creates an existing one."""
+    _References(root, WriteSet([*write_set.operations])).check(partial=True)
 
 
 def _concerned(guarded: Guarded, write_set: WriteSet) -> bool:
