@@ -23,7 +23,7 @@ from rayft.actors.backup.file_names import made_at
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.leases import Lease
 from rayft.actors.backup.locations import Location
-from rayft.actors.backup.log_archive import LogArchiver
+from rayft.actors.backup.log_archive import INTERVAL_SECONDS, LogArchiver
 from rayft.actors.backup.pruning import prune
 from rayft.actors.backup.retention import Policy, decide_retention
 from rayft.actors.storage.backup_file import BackupHead
@@ -154,7 +154,7 @@ class Schedule:
         while True:
             # In small steps, because clocks are set and machines sleep.
             while (rest := (attempt - self._now()).total_seconds()) > 0 and not self._wanted():
-                self._sleep(min(rest, 60.0))
+                self._sleep(min(rest, INTERVAL_SECONDS))
             begun = self._now()
             try:
                 self.once(every, is_extra=begun < due)

@@ -97,7 +97,7 @@ class Uploader:
     def _begin(
         self, run: RunStep, size: int, uuid: str | None, branches: Sequence[DatabaseRecord]
     ) -> Sequence[Any]:
-        values = {"size": size, "replace": self._replace, "blocks": uuid}
+        values: dict[str, Any] = {"size": size, "replace": self._replace, "blocks": uuid}
         values |= {"follows": self._follows, "branches": json.encode(branches)}
         return run("RESTORE DATABASE BEGIN", values)
 

@@ -15,11 +15,11 @@ from typing import Final
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.backup import standby_cluster
 from rayft.actors.backup.files import BackupRefused
 from rayft.actors.backup.remote_directory import listed
-from rayft.actors.backup.standby import NotFollowing, Progress, cluster_id
-from rayft.actors.backup.take_over import TakenOver, compare_with_source, take_over
+from rayft.actors.backup.standby.cluster import StandbyCluster
+from rayft.actors.backup.standby.database import NotFollowing, Progress, cluster_id
+from rayft.actors.backup.standby.take_over import TakenOver, compare_with_source, take_over
 from rayft.actors.cli.command_client import Address, Failed, cluster_option, connected, new_driver
 from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.databases.standby_reports import Lag
@@ -135,7 +135,7 @@ def _keep_following(source: str, address: str, only: str, replace: bool, confirm
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     lag = _Lag()
     with new_driver(source) as followed, new_driver(address) as target:
-        standby = standby_cluster.StandbyCluster(followed, source, target, only)
+        standby = StandbyCluster(followed, source, target, only)
         try:
             for progress in standby.run(replace=replace, report=lag.say, confirmed=confirmed):
                 lag.show(progress)

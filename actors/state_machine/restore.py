@@ -297,7 +297,8 @@ class Restorer:
             change = self._branches(upload.database, upload.asked, found.database)
             if is_lost := _is_lost(upload.database):
                 self._require(formats.REPAIR, "A restore of a damaged database")
-            upload.database.check_size(found)
+            if not upload.asked.follows:  # a standby takes all that its source has
+                upload.database.check_size(found)
             if any(index.kind in SEARCHED for index in found.indexes()):
                 self._require(formats.SEARCHED_INDEXES, "Vector and full-text indexes")
             if found.changes != ChangeLog():

@@ -120,6 +120,23 @@ def test_a_bucket_without_the_right_to_delete(s3: str, cluster: list[str], capsy
     assert len(location.sizes().keys() - empty) == 1 and not location.sizes("blocks")
 
 
+def test_nothing_is_renamed_in_an_object_store(
+    cluster: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def deny(*_: Any, **__: Any) -> None:
+        raise PermissionError
+
+    folder = f"memory://{tmp_path}/"
+    monkeypatch.setattr(remote, "_is_object_store", lambda _: True)
+    with monkeypatch.context() as patch:
+        for method in ("rm", "rm_file", "mv"):
+            patch.setattr(f"fsspec.implementations.memory.MemoryFileSystem.{method}", deny)
+        assert backup([folder, *cluster]) == backup([folder, "--keep=1", *cluster]) == 0
+    location_of(folder).write("rayft-20200101T000000Z.backup", b"")
+    assert backup([folder, "--keep=1", "--self_contained", *cluster]) == 0
+    assert not location_of(folder).sizes("blocks")
+
+
 def test_no_bucket_is_created(s3: str, cluster: list[str], capsys: Capture) -> None:
     for flags in (
         ["s3://mistyped/rayft", "--every=1h"],

@@ -12,11 +12,11 @@ from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError, Neo4jError, ServiceUnavailable, SessionExpired
 
 import rayft
-from rayft.actors.backup import standby as standby_module
-from rayft.actors.backup import standby_cluster
-from rayft.actors.backup.standby import NotFollowing, Standby
-from rayft.actors.backup.standby_cluster import StandbyCluster
-from rayft.actors.backup.take_over import take_over
+from rayft.actors.backup.standby import cluster as standby_cluster
+from rayft.actors.backup.standby import database as standby_module
+from rayft.actors.backup.standby.cluster import StandbyCluster
+from rayft.actors.backup.standby.database import NotFollowing, Standby
+from rayft.actors.backup.standby.take_over import take_over
 from rayft.graph.cypher.procedures.cdc_procedures import INVALID
 
 

@@ -13,10 +13,11 @@ import pytest
 from neo4j.exceptions import ClientError
 
 from rayft.actors.auth import passwords
-from rayft.actors.backup import standby, standby_cluster
-from rayft.actors.backup.standby import NotFollowing, Progress
-from rayft.actors.backup.standby_cluster import StandbyCluster
-from rayft.actors.backup.take_over import take_over
+from rayft.actors.backup.standby import cluster as standby_cluster
+from rayft.actors.backup.standby import database as standby
+from rayft.actors.backup.standby.cluster import StandbyCluster
+from rayft.actors.backup.standby.database import NotFollowing, Progress
+from rayft.actors.backup.standby.take_over import take_over
 from rayft.actors.backup.upload import Uploader
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.cli.follow_command import follow
@@ -105,6 +106,22 @@ def test_a_database_is_copied_anew(
     source.run("RENAME DATABASE old TO older")
     pair.until(lambda _: not pair.target.run("SHOW DATABASE old"))
     assert seen[-1][0] == pair.count("older") == 3
+
+
+def test_stopped_databases_are_whole(pair: Pair, capsys: Capture) -> None:
+    pair.source.run("CREATE DATABASE archive")
+    for name in ("archive", "sales"):
+        pair.source.run("UNWIND range(1, 9000) AS x CREATE ({x: randomUUID()})", name)
+        pair.source.run(f"STOP DATABASE {name}")
+    pair.source.run("ALTER DATABASE sales SET OPTION memoryLimit 100000")
+    pair.until(lambda one: len(one.skipped) == 2 and not one.lags)
+    assert (pair.count("archive"), pair.count("sales"), pair.problems()) == (9000, 9001, "")
+    capsys.readouterr()
+    pair.restart().until()
+    assert "copied" not in capsys.readouterr().out
+    pair.source.run("START DATABASE archive")
+    pair.source.run("CREATE ()", "archive")
+    pair.until(lambda _: pair.count("archive") == 9001)
 
 
 @pytest.mark.parametrize("is_lost", [False, True])

@@ -30,13 +30,14 @@ import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.backup.access import SavedAccess
-from rayft.actors.backup.files import receive_backup, temporary_file
+from rayft.actors.backup.files import damage_refused, receive_backup, temporary_file
 from rayft.actors.backup.saved import SavedBackup
 from rayft.actors.backup.upload import Uploader
 from rayft.actors.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
 from rayft.actors.databases.standby_reports import Lag
-from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.storage.backup_file import MAGIC, BackupHead, read_backup_head
 from rayft.actors.storage.backup_manifest import Wanted
+from rayft.actors.storage.snapshot_file import FileReader, read_parts
 from rayft.bolt import status as codes
 from rayft.bolt.limits import AUTHENTICATED
 from rayft.graph.cypher.procedures.cdc_procedures import DISABLED, INVALID
@@ -123,19 +124,19 @@ class Standby:
 
         It may be called again after an error. Raises ``NotFollowing``, and what the driver raises.
         """
-        mode, _, following = self._row(self._target, _STATUS)
+        following = self.followed()
         if self._claimed and not following:  # its clients may have written since
             raise NotFollowing("it has taken over")
         if not following or (replace and following != self._address):
             values = {"source": self._address, "replace": replace}
             self._run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
         self._claimed = True
-        return replace or not following or mode == "OFF"
+        return replace or not following
 
-    def copy(self, source_id: str, report: Callable[[str], None]) -> None:
+    def copy(self, source_id: str, report: Callable[[str], None], *, is_stopped: bool) -> None:
         """Replace the graph by that of the source, which must be the cluster ``source_id``."""
         self._check_source(source_id)
-        if self._row(self._source, _STATUS)[0] == "OFF":
+        if not is_stopped and self._row(self._source, _STATUS)[0] == "OFF":
             capture = "ALTER DATABASE $name SET OPTION txLogEnrichment 'DIFF'"
             self._run(self._source, capture, {"name": self._database})
             report(f"{self._address} captures changes from now on")
@@ -144,11 +145,13 @@ class Standby:
 
             def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
                 # Any server may make the backup, but not one that captures no changes yet.
-                session.run(neo4j.Query("CALL db.cdc.current()", timeout=timeout)).consume()
+                if not is_stopped:
+                    _current(session, timeout)
                 rows = session.run("BACKUP DATABASE", Wanted().parameters())
                 return receive_backup(file, (row["part"] for row in rows))
 
-            head = self._read_source(back_up)
+            at_leader = partial(self._read_in_mode, neo4j.WRITE_ACCESS)
+            head = (at_leader if is_stopped else self._read_source)(back_up)
             self._check_source(source_id)
             saved, run = SavedBackup(file), partial(run_statement, self._target)
             access = SavedAccess(saved.contents, run)
@@ -207,12 +210,31 @@ class Standby:
             self._caught_up_at = time.monotonic()
             self._goal = 0, self._caught_up_at
             return Progress(0, 0.0, self.applied)
-        since = self.position()
+        try:
+            since = self.position()
+        except Neo4jError as error:
+            if error.code != DISABLED:
+                raise
+            raise CopyOutdated("it has no position in the source's changes") from None
         records = self._read_changes(partial(_records, since=since))
         if records:
             self._apply(since, records)
         self._idle_at = "" if records else since
         return self._progress()
+
+    def compare(self) -> Progress:
+        """Take the place of ``step`` for a source that is stopped, and answers only for backups."""
+        if self._digest(self._source) != self._digest(self._target):
+            raise CopyOutdated("it was stopped at the source before all changes had come")
+        return Progress(0, 0.0, self.applied)
+
+    def _digest(self, driver: neo4j.Driver) -> str:
+        with (
+            driver.session(database=self._database, fetch_size=1) as session,
+            damage_refused("the server's answer"),
+        ):
+            first = next(iter(session.run("BACKUP DATABASE", known=b"")))["part"]
+            return read_backup_head(FileReader(*read_parts([first]), MAGIC)).digest
 
     def position(self) -> str:
         """The identifier of the newest change here."""

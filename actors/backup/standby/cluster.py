@@ -5,7 +5,7 @@ settings and aliases are kept alike. No database is read-only or stopped here, s
 take no changes.
 
 The source's address may come to belong to another cluster, such as an empty one in the place of a
-lost one; ``standby_source.py`` decides whether that one is followed. A copy that the source cannot
+lost one; ``source.py`` decides whether that one is followed. A copy that the source cannot
 continue is made anew. It is dropped only if this process has followed it at the present source.
 
 An error of one database is reported, and the database is tried again later. The following ends only
@@ -34,7 +34,7 @@ from rayft.actors.backup.remote_directory import (
     read_directory,
     setting_statements,
 )
-from rayft.actors.backup.standby import (
+from rayft.actors.backup.standby.database import (
     CopyOutdated,
     NotFollowing,
     Progress,
@@ -44,7 +44,7 @@ from rayft.actors.backup.standby import (
     persistently,
     run_statement,
 )
-from rayft.actors.backup.standby_source import check_source, exchange_reports
+from rayft.actors.backup.standby.source import check_source, exchange_reports
 from rayft.actors.databases.directory import (
     DEFAULT_DATABASE,
     SYSTEM_DATABASE,
@@ -62,6 +62,8 @@ POLL_SECONDS: Final = 0.25
 DIRECTORY_SECONDS: Final = 5.0
 # After this time, a database that could not be followed is tried again.
 AGAIN_SECONDS: Final = 30.0
+# A stopped database can still be restored, so it is compared again after this time.
+STOPPED_SECONDS: Final = 600.0
 # The standby gets a report this often, and whenever its problems change.
 REPORT_SECONDS: Final = LATE_SECONDS / 3
 _REASON_CHARS_MAX: Final = 400
@@ -96,6 +98,7 @@ class StandbyCluster:
         self._taken_over: set[str] = set()  # one by one; --replace does not hold for those
         self._failed: dict[str, tuple[str, float]] = {}  # why, and when to try again
         self._stopped: set[str] = set()  # at the source
+        self._compare_at: dict[str, float] = {}  # for those, when their next turn is
         self._kept: set[str] = set()  # copies here of databases that the source lacks
         self._cluster = ""  # the source's id
         self._wanted = Directory(())
@@ -177,7 +180,7 @@ class StandbyCluster:
         """Take a step in one database; None if it is not followed at present."""
         name = record.name
         reason, again_at = self._failed.get(name, ("", 0.0))
-        if not record.online or time.monotonic() < again_at:
+        if time.monotonic() < max(again_at, self._compare_at.get(name, 0.0)):
             return None
         try:
             progress = self._step(record)
@@ -200,6 +203,8 @@ class StandbyCluster:
             return None
         self._failed.pop(name, None)
         self._lags.pop(name, None)
+        if not record.online:
+            self._compare_at[name] = time.monotonic() + STOPPED_SECONDS
         if progress.transactions:
             self._lags[name] = Lag(name, progress.transactions, progress.seconds)
         return progress
@@ -217,21 +222,22 @@ class StandbyCluster:
 
     def _step(self, record: DatabaseRecord) -> Progress:
         name, standby = record.name, self._standby(record.name)
+        step = standby.step if record.online else standby.compare
         if name not in self._begun:
             self._begin(record)
         if name not in self._outdated:
             try:
-                return standby.step()
+                return step()
             except CopyOutdated as error:
                 self._outdated[name] = f"it is being copied anew, because {error}"
                 self._say(name, self._outdated[name])
         self._check_not_taken_over(name)
         self._lags[name] = Lag(name, reason=self._outdated[name])
         self._publish_lags()
-        standby.copy(self._cluster, partial(self._say, name))
+        standby.copy(self._cluster, partial(self._say, name), is_stopped=not record.online)
         del self._outdated[name]
         self._begun[name], self._directory_due = record.uuid, 0.0
-        return standby.step()
+        return step()
 
     def _begin(self, record: DatabaseRecord) -> None:
         name, standby = record.name, self._standby(record.name)
@@ -270,6 +276,8 @@ class StandbyCluster:
         if stopped - self._stopped:
             self._report(f"stopped at the source: {listed(sorted(stopped - self._stopped))}")
         self._stopped = stopped
+        settled = stopped & self._begun.keys()
+        self._compare_at = {n: at for n, at in self._compare_at.items() if n in settled}
         self._failed = {n: why for n, why in self._failed.items() if self._wanted.named(n)}
         self._check_not_taken_over(self._only or DEFAULT_DATABASE)
         if not self._only:
@@ -293,8 +301,6 @@ class StandbyCluster:
 
     def _lag_of(self, record: DatabaseRecord, ours: Directory) -> Lag | None:
         """What is known to be missing of a database before its next turn."""
-        if not record.online:
-            return Lag(record.name, reason="it is stopped at the source, and cannot be compared")
         if ours.named(record.name) is None:
             self._begun.pop(record.name, None)  # somebody may have dropped its copy
             self._standbys.pop(record.name, None)

@@ -16,7 +16,7 @@ from msgspec import json
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.backup.remote_directory import listed, read_directory
-from rayft.actors.backup.standby import NotFollowing, Standby, cluster_id, run_statement
+from rayft.actors.backup.standby.database import NotFollowing, Standby, cluster_id, run_statement
 from rayft.actors.databases.directory import SYSTEM_DATABASE
 from rayft.actors.databases.standby_reports import Reports, StandbyReport
 from rayft.bolt import status as codes

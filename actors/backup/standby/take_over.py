@@ -17,8 +17,8 @@ from msgspec import structs
 from neo4j.exceptions import Neo4jError
 
 from rayft.actors.backup.remote_directory import read_directory
-from rayft.actors.backup.standby import NotFollowing, Standby, run_statement
-from rayft.actors.backup.standby_source import exchange_reports, standbys_of
+from rayft.actors.backup.standby.database import NotFollowing, Standby, run_statement
+from rayft.actors.backup.standby.source import exchange_reports, standbys_of
 from rayft.actors.databases.standby_reports import Lag, StandbyReport
 
 __all__ = ["TakenOver", "compare_with_source", "take_over"]
@@ -34,13 +34,19 @@ class TakenOver:
 
     def last_known(self) -> list[str]:
         """What may be missing here by the last reports, as sentences."""
-        found = [f"{name} has no whole copy" for name in self.sources if name not in self.positions]
+        if not self.reports:
+            uncopied = (name for name in self.sources if name not in self.positions)
+            return [
+                "nothing says how far it is behind",
+                *(f"{n} may have no copy" for n in uncopied),
+            ]
+        found: list[str] = []
         for report in self.reports:
             found += report.problems(time.time())
             found += [str(lag) for lag in report.lags if not lag.is_problem]
             if not report.trouble:
                 found.append(f"what was written after {report.time_text} may be missing")
-        return found or ["it is not known how far the databases are behind"]
+        return found
 
 
 def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
@@ -74,10 +80,10 @@ def compare_with_source(source: neo4j.Driver, taken: TakenOver, *, has_all: bool
         name, there = record.name, Standby(source, "", source, record.name)
         if not has_all and name not in taken.sources:
             continue
-        if name not in taken.positions:
+        if not record.online and name in taken.sources:
+            lags.append(Lag(name, reason="possibly, since it is stopped at the source"))
+        elif name not in taken.positions:
             lags.append(Lag(name, reason="it was not followed here"))
-        elif not record.online:
-            lags.append(Lag(name, reason="it is stopped at the source, and cannot be compared"))
         elif not there.is_continued(taken.positions[name][0]):
             lags.append(Lag(name, reason="its copy is from before a reset, or much too old"))
         elif behind := there.newest() - taken.positions[name][1]:

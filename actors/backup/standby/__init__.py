@@ -1,0 +1,1 @@
+"""A cluster that follows another one, and can take its place."""
