@@ -48,6 +48,7 @@ from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.notifications import Notification
 from rayft.graph.restricted.view import restricted
 from rayft.graph.result import Result
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.references import boxed
@@ -81,7 +82,7 @@ class PieceShape(Shape):
         self._pieces = pieces
         self._number = number
 
-    def _plan(self, root: Root) -> Executable:
+    def _plan(self, root: GraphReads) -> Executable:
         planned = plan_pieces(self._pieces, statistics_of(root), self.procedures)[self._number]
         plan = planned.plan
         operator = compile_plan(plan, self.procedures, self.functions, planned.columns)
@@ -152,7 +153,7 @@ class BatchedStatement:
         self._inner: BatchedStatement | None = None  # of the periodic call that is being run
         self._budget = Budget(limits)
         self._context = Context(
-            None, self._parameters, now, random, None, self._budget.check, self._budget
+            Root.empty(), self._parameters, now, random, None, self._budget.check, self._budget
         )
         self._until_zero: str | None = None
         self._prepared = replace(prepared, mode=Mode.RUN, may_batch=False, literals={})

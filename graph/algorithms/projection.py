@@ -23,6 +23,7 @@ import numpy.typing as npt
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
@@ -133,7 +134,7 @@ def _grouped(
 
 
 def project(
-    root: Any,
+    root: GraphReads,
     budget: Budget,
     *,
     labels: Sequence[str] | None = None,
@@ -172,7 +173,7 @@ def project(
     )
 
 
-def node_ids(root: Any, labels: Sequence[str] | None, budget: Budget) -> IntArray:
+def node_ids(root: GraphReads, labels: Sequence[str] | None, budget: Budget) -> IntArray:
     """The ids of the nodes with one of ``labels``, or of all nodes, in ascending order."""
     found: list[IntArray] = []
     for label in (None,) if labels is None else sorted(set(labels)):
@@ -193,7 +194,7 @@ def node_ids(root: Any, labels: Sequence[str] | None, budget: Budget) -> IntArra
 
 
 def _pages(
-    root: Any,
+    root: GraphReads,
     types: Sequence[str] | None,
     positions: PositionArray,
     weight: str | None,

@@ -23,8 +23,8 @@ from rayft.graph.cypher.prepared import Shape
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.syntax import Query
 from rayft.graph.storage.base.keys import key_of
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, TEXT
-from rayft.graph.storage.store import Root
 
 __all__ = ["AdvisedIndex", "advised_indexes"]
 
@@ -47,7 +47,7 @@ class AdvisedIndex(NamedTuple):
     key: str
     kind: str
 
-    def exists(self, root: Root) -> bool:
+    def exists(self, root: GraphReads) -> bool:
         indexes = root.indexes_on(self.entity, self.label)
         wanted = (self.entity, self.label, (self.key,), self.kind == TEXT)
         return any((i.entity, i.label, i.properties, i.kind == TEXT) == wanted for i in indexes)
@@ -60,7 +60,7 @@ class AdvisedIndex(NamedTuple):
         return f"CREATE {index} FOR ()-[r:{label}]-() ON (r.{key})"
 
 
-def advised_indexes(shape: Shape, root: Root) -> tuple[AdvisedIndex, ...]:
+def advised_indexes(shape: Shape, root: GraphReads) -> tuple[AdvisedIndex, ...]:
     """Return the indexes that the root lacks and the statement's plan would use.
 
     Raises ``GraphError`` if the statement cannot be planned.
@@ -95,7 +95,7 @@ def advised_indexes(shape: Shape, root: Root) -> tuple[AdvisedIndex, ...]:
 
 
 def _imagined(
-    root: Root, entity: str, label: str, keys: list[str], kinds: tuple[str, ...]
+    root: GraphReads, entity: str, label: str, keys: list[str], kinds: tuple[str, ...]
 ) -> Iterator[IndexUse]:
     """Yield the indexes worth having on ``keys``, with sizes that are estimated from a sample."""
     count = root.label_count(label) if entity == "node" else root.type_count(label)

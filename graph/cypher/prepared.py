@@ -34,8 +34,8 @@ from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.restricted.view import stored_root
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import Schema
-from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk
 
 __all__ = ["Executable", "Prepared", "Shape"]
@@ -115,7 +115,7 @@ class Shape:
         # A plan follows the counts and indexes of what its user sees, and EXPLAIN shows them.
         self._restricted_plans: dict[Hashable, _Plans] = {}
 
-    def executable(self, root: Root) -> Executable:
+    def executable(self, root: GraphReads) -> Executable:
         """The plan for a root, made now if there is none yet that fits."""
         if root.restrictions is None:
             plans, magnitude = self._plans, graph_magnitude(root)
@@ -135,7 +135,7 @@ class Shape:
         plans.latest = (weakref.ref(root.schema), magnitude, found)
         return found
 
-    def explained(self, root: Root) -> Executable:
+    def explained(self, root: GraphReads) -> Executable:
         """A plan that is made now. One from the cache may have the counts of another database."""
         return self._plan(root)
 
@@ -146,7 +146,7 @@ class Shape:
             plans = self._restricted_plans[restrictions] = _Plans()
         return plans
 
-    def _plan(self, root: Root) -> Executable:
+    def _plan(self, root: GraphReads) -> Executable:
         try:
             return self._planned(root)
         except RecursionError:
@@ -156,7 +156,7 @@ class Shape:
                 detail="NestedTooDeeply",
             ) from None
 
-    def _planned(self, root: Root) -> Executable:
+    def _planned(self, root: GraphReads) -> Executable:
         assert isinstance(self.statement, Query)
         statistics = statistics_of(root)
         planned = plan_query(self.statement, statistics, self.procedures)

@@ -35,6 +35,7 @@ from rayft.graph.gds.node_values import ValuesBuilder
 from rayft.graph.gds.parts import Array
 from rayft.graph.gds.projection import ALL, Relationships
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import CHUNK_ROWS
 
 __all__ = ["counts_of", "native_configuration", "project"]
@@ -109,7 +110,7 @@ def _properties(given: Any, options: Sequence[Option]) -> Entries:
     return found
 
 
-def counts_of(root: Any, configuration: Configuration) -> tuple[int, int]:
+def counts_of(root: GraphReads, configuration: Configuration) -> tuple[int, int]:
     """Upper bounds on the numbers of nodes and relationships that a projection would have."""
     _check_names(root, configuration)
     labels = {entry["label"] for entry in configuration["nodeProjection"].values()}
@@ -121,7 +122,7 @@ def counts_of(root: Any, configuration: Configuration) -> tuple[int, int]:
     return min(nodes, root.node_count), relationships
 
 
-def _check_names(root: Any, configuration: Configuration) -> None:
+def _check_names(root: GraphReads, configuration: Configuration) -> None:
     """Refuse names that the database has never had, which are probably misspelled."""
     for what, key, source, number in (
         ("label", "nodeProjection", "label", root.label_id),
@@ -192,7 +193,7 @@ def _read_nodes(execution: Execution, labels: Entries) -> Draft:
 
 
 def _read_type(
-    root: Any, budget: Budget, positions: Array, entry: Configuration, strict: bool
+    root: GraphReads, budget: Budget, positions: Array, entry: Configuration, strict: bool
 ) -> Relationships:
     ways = _aggregations(entry)
     sources, targets = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
@@ -246,7 +247,7 @@ def _aggregations(entry: Configuration) -> dict[str, str]:
     return ways
 
 
-def _read_values(root: Any, ids: Array, entry: Configuration, way: str) -> Array:
+def _read_values(root: GraphReads, ids: Array, entry: Configuration, way: str) -> Array:
     key, default = entry["property"], entry["defaultValue"]
     if key == "*":
         return np.ones(len(ids))

@@ -14,6 +14,7 @@ import numpy as np
 
 from rayft.graph.restricted.view import RestrictedRoot
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import IntArray
@@ -27,13 +28,15 @@ _SOURCE_ROWS_MIN = 64
 _PLACES = 8
 
 
-def counts_of(root: Any) -> Root:
+def counts_of(root: GraphReads) -> Root:
     """Something with the counts of ``root`` that takes no long time: for a view, estimates.
 
     It has ``node_count``, ``relationship_count``, ``label_count``, ``type_count``, ``index_size``
     and ``index_distinct``. An estimate is 0 only if the exact count is.
     """
-    return cast(Root, root if root.restrictions is None else _Estimates(root))
+    return cast(
+        Root, root if root.restrictions is None else _Estimates(cast("RestrictedRoot", root))
+    )
 
 
 class _Estimates:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import chain
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 from neo4j.spatial import Point
@@ -23,6 +23,7 @@ from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
 from rayft.graph.storage.overlay import NeedsRootError
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RANGE, SEARCHED, ConstraintInfo, IndexInfo
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
@@ -66,7 +67,7 @@ class RestrictedIndexReads(RestrictedReads):
         """The index that answers for ``info``; of a full-text index only the visible part."""
         index = self._root.serving_index(info)
         if isinstance(index, FulltextIndex):
-            return visible_texts(index, self, self._visible)
+            return visible_texts(index, cast(GraphReads, self), self._visible)
         return index
 
     def index_size(self, index: IndexInfo) -> int:
@@ -205,21 +206,7 @@ class RestrictedIndexReads(RestrictedReads):
         mask = self._visible.values(ids, index.info.properties[:1], of_nodes)
         return self._root.entry_keys(index, self._or_absent(ids, mask, of_nodes))
 
-    def columns_of(self, rule: Rule) -> list[_VisibleColumn]:
-        """For the search for vectors: by key number, something that has ``Column.stored``."""
-        return [_VisibleColumn(self, rule, key) for key in self._root.key_names.names]
-
-
-class _VisibleColumn:
-    """The visible values of one property, in their stored form."""
-
-    __slots__ = ("_key", "_rule", "_view")
-
-    def __init__(self, view: RestrictedIndexReads, rule: Rule, key: str) -> None:
-        self._view, self._rule, self._key = view, rule, key
-
-    def stored(self, ids: IntArray) -> list[Any]:
-        view, of_nodes = self._view, self._rule.entity == NODE
-        shown = view._or_absent(ids, view._visible.values(ids, (self._key,), of_nodes), of_nodes)
-        column = view._root.columns_of(self._rule)[view._root.key_names.ids[self._key]]
-        return column.stored(shown)
+    def stored_values(self, rule: Rule, key: str, ids: IntArray) -> list[Any]:
+        of_nodes = rule.entity == NODE
+        shown = self._or_absent(ids, self._visible.values(ids, (key,), of_nodes), of_nodes)
+        return self._root.stored_values(rule, key, shown)

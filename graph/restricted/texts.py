@@ -14,6 +14,7 @@ import numpy as np
 from rayft.graph.errors import too_large
 from rayft.graph.restricted.visibility import Visibility
 from rayft.graph.storage.index.words import Field, FulltextIndex
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EVERY, NODE
 from rayft.graph.storage.writes.index_upkeep import members_of
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -32,7 +33,7 @@ _OWN_DOCUMENTS_MAX = 20_000
 _DOCUMENT_SHIFT = 8  # a posting has the frequency in its last byte
 
 
-def visible_texts(index: FulltextIndex, view: Any, visible: Visibility) -> FulltextIndex:
+def visible_texts(index: FulltextIndex, view: GraphReads, visible: Visibility) -> FulltextIndex:
     """An index that has only what ``view``, a ``RestrictedRoot``, shows of ``index``."""
     info = index.info
     keys = (EVERY, *view.key_names.names) if info.whole else ()
@@ -56,7 +57,7 @@ class _VisibleIndex(FulltextIndex):
 
     __slots__ = ("_index", "_view", "_visible")
 
-    def __init__(self, index: FulltextIndex, view: Any, visible: Visibility) -> None:
+    def __init__(self, index: FulltextIndex, view: GraphReads, visible: Visibility) -> None:
         super().__init__(index.info)
         self._index, self._view, self._visible = index, view, visible
         # In this order, because a writer enters the owner first.

@@ -29,6 +29,7 @@ from rayft.graph.restricted.visibility import Test
 from rayft.graph.restricted.writes import CheckedWrites
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.overlay import NeedsRootError
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.store import Root
 
@@ -196,13 +197,14 @@ def restricted(root: Root, restrictions: Restrictions | None, *, writes: bool) -
     if restrictions is None or isinstance(root, CheckedWrites):
         return root
     if restrictions.hides:
-        return cast(Root, RestrictedRoot(root, restrictions))
+        view: GraphReads = RestrictedRoot(root, restrictions)
+        return cast(Root, view)  # a transaction also applies write sets to it
     return cast(Root, _CheckedRoot(root, restrictions)) if writes else root
 
 
-def stored_root(root: Root) -> Root:
+def stored_root(root: GraphReads) -> Root:
     """The root behind a view, with everything in it. Nothing read from it may reach the user."""
-    return root._root if isinstance(root, CheckedWrites) else root
+    return root._root if isinstance(root, CheckedWrites) else cast(Root, root)
 
 
 def rules_by_names(root: object) -> ReadRules | None:

@@ -115,7 +115,7 @@ def _run(
     def bridged(name: str) -> Procedure:
         procedure = PROCEDURES[name.lower()]
 
-        def run(root: Root, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+        def run(root: object, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
             call = asyncio.run_coroutine_threadsafe(procedure.call(context, name, arguments), loop)
             return [tuple(row) for row in call.result(ENGINE_SECONDS_MAX)]
 

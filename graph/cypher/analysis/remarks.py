@@ -22,11 +22,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 from rayft.graph.notifications import Notification, Position
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.prepared import Prepared
-    from rayft.graph.storage.store import Root
 
 __all__ = [
     "REMARKS_MAX",
@@ -51,14 +51,14 @@ class Remark(NamedTuple):
 
 # --- what depends on the graph ------------------------------------------------------------------
 
-_IS_KNOWN: Final[dict[str, Callable[[Root, str], int | None]]] = {
+_IS_KNOWN: Final[dict[str, Callable[[GraphReads, str], int | None]]] = {
     "label": lambda root, name: root.label_id(name),
     "type": lambda root, name: root.type_id(name),
     "key": lambda root, name: root.key_id(name),
 }
 
 
-def notifications_of(prepared: Prepared, root: Root) -> tuple[Notification, ...]:
+def notifications_of(prepared: Prepared, root: GraphReads) -> tuple[Notification, ...]:
     """What the client should know of a statement that ran on ``root``.
 
     Ask only if ``prepared.shape.remarks`` has any.
@@ -82,7 +82,7 @@ def notifications_of(prepared: Prepared, root: Root) -> tuple[Notification, ...]
     return tuple(found)
 
 
-def _has_index(root: Root, described: str) -> bool:
+def _has_index(root: GraphReads, described: str) -> bool:
     return any(_described(index.info) == described for index in root.schema.filled)
 
 

@@ -145,7 +145,9 @@ def _link_groups(
     for start in range(0, len(ids), _PAGE):
         call.budget.check()
         page = ids[start : start + _PAGE]
-        rows, relationships, targets = root.expand(page, "out", types and tuple(types))
+        rows, relationships, targets = root.expand(
+            page, "out", None if types is None else tuple(types)
+        )
         call.budget.charge(_MEMBER_BYTES * len(relationships))
         names = [root.type_name(each) for each in root.relationship_types(relationships).tolist()]
         for row, relationship, target, name in zip(

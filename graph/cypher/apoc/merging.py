@@ -19,6 +19,8 @@ from rayft.graph.cypher.operators.merge import index_for, row_keys
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.semantics import NAN_KEY, group_key
 from rayft.graph.values.vector import IntArray
@@ -56,7 +58,7 @@ class _Kind:
                 ids, start = root.scan_nodes(rarest, start, _PAGE)
                 self._remember(root, ids)
 
-    def _remember(self, root: Any, ids: IntArray) -> None:
+    def _remember(self, root: GraphReads, ids: IntArray) -> None:
         for label in self.labels:
             ids = ids[root.has_label(ids, label)]
         if not len(ids):
@@ -74,7 +76,7 @@ class _Kind:
             # What was created in this call and not yet applied is among the known ones.
             root = self._call.root
             label, keys = self._index
-            index = root.find_index(label, keys)
+            index = root.range_index(NODE, label, keys)
             found = root.index_lookup_one(index, tuple(properties[name] for name in keys))
             self._known.setdefault(key, [])
             self._remember(root, np.array(found, dtype=np.int64))

@@ -11,6 +11,7 @@ from rayft.graph.cypher.apoc.support.selection import ids_of, nodes_of
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 
 __all__ = ["PATHS"]
@@ -83,7 +84,7 @@ def subgraph_all(call: Call, start: Any, config: Config) -> Iterator[Any]:
     yield nodes, [RelationshipRef(id) for id in between(call.root, nodes)]
 
 
-def between(root: Any, nodes: Sequence[Any]) -> list[int]:
+def between(root: GraphReads, nodes: Sequence[Any]) -> list[int]:
     """The relationships between some nodes, ascending."""
     ids = distinct(ids_of(nodes))
     if not len(ids):

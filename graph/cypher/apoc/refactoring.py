@@ -14,6 +14,7 @@ from rayft.graph.cypher.apoc.support.selection import ids_of, nodes_of, relation
 from rayft.graph.cypher.apoc.support.values import identity, text_of
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 
 __all__ = ["REFACTORING", "MergeOptions", "attached_links"]
@@ -99,7 +100,7 @@ class _Link:
     properties: dict[str, Any]
 
 
-def _links(root: Any, ids: Iterable[int]) -> list[_Link]:
+def _links(root: GraphReads, ids: Iterable[int]) -> list[_Link]:
     found = np.array(sorted(set(ids)), dtype=np.int64)
     found = found[root.relationships_alive(found)]
     sources, targets = root.relationship_ends(found)
@@ -112,7 +113,7 @@ def _links(root: Any, ids: Iterable[int]) -> list[_Link]:
     ]
 
 
-def attached_links(root: Any, node: NodeRef) -> list[_Link]:
+def attached_links(root: GraphReads, node: NodeRef) -> list[_Link]:
     return _links(root, root.expand(ids_of([node]), "both")[1].tolist())
 
 
@@ -464,7 +465,7 @@ def categorize(
 
 
 def _holding(
-    call: Call, root: Any, chosen: Any, key: str | None, label: str | None = None
+    call: Call, root: GraphReads, chosen: Any, key: str | None, label: str | None = None
 ) -> Iterator[tuple[int, Any]]:
     """Nodes with a label, and those of ``chosen`` only if it is given, that have a property."""
     if chosen:
@@ -481,7 +482,7 @@ def _holding(
         )
 
 
-def _scan(call: Call, root: Any, label: str | None) -> Iterator[Any]:
+def _scan(call: Call, root: GraphReads, label: str | None) -> Iterator[Any]:
     start: int | None = 0
     while start is not None:
         call.budget.check()

@@ -21,6 +21,7 @@ from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.operators.rows import path_through
 from rayft.graph.cypher.syntax import Expression, Literal, PathMode
 from rayft.graph.cypher.syntax.trees import variables_in
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.reading.single import OPPOSITE
 from rayft.graph.values.references import PathRef, RelationshipRef
 from rayft.graph.values.vector import Kind
@@ -158,12 +159,12 @@ def _ends_of_relationship(
 
 
 def _ends(
-    graph: Any, relationship: int | None, direction: str, types: tuple[str, ...] | None
+    graph: GraphReads, relationship: int | None, direction: str, types: tuple[str, ...] | None
 ) -> list[tuple[int, int]]:
     """The ends of a relationship, left and right, in each way in which a pattern matches it."""
     if relationship is None or not graph.has_relationship(relationship):
         return []
-    type_name, source, target = graph.relationship_entry(relationship)
+    type_name, source, target = _entry(graph, relationship)
     if types is not None and type_name not in types:
         return []
     if direction == "both" and source != target:
@@ -318,10 +319,16 @@ def _build_path(g: Generator, plan: p.BuildPath, enclosing: Enclosing) -> Iterat
             yield {**row, plan.variable: Value(path)}
 
 
+def _entry(graph: GraphReads, relationship: int) -> tuple[str, int, int]:
+    entry = graph.relationship_entry(relationship)
+    assert entry is not None, "the relationship has just been found"
+    return entry
+
+
 def _path(run: Run, nodes: list[int | None], steps: list[Any]) -> PathRef | None:
     listed = [reference.id for step in steps if type(step) is list for reference in step]
     run.spend(2 + len(listed))
-    ends = {each: run.graph.relationship_entry(each)[1:] for each in listed}
+    ends = {each: _entry(run.graph, each)[1:] for each in listed}
     return path_through(nodes, steps, ends)
 
 

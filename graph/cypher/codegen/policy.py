@@ -25,6 +25,7 @@ from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.overlay import NeedsRootError
+from rayft.graph.storage.reading.interface import GraphReads
 
 __all__ = ["ADAPTIVE", "ALWAYS", "GIVEN_UP", "NEVER", "Generated", "Policy", "break_even_steps"]
 
@@ -122,7 +123,7 @@ class Generated:
     def run(
         self,
         policy: Policy,
-        graph: Any,
+        graph: GraphReads,
         parameters: Mapping[str, Any],
         limits: QueryLimits,
         new_context: Callable[[], Context],

@@ -19,6 +19,7 @@ from neo4j.time import DateTime
 from rayft.graph.cypher.expressions.basic import property_of
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context, large_bytes
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Path
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work
 from rayft.graph.values.temporal.wide_dates import WideDate, refuse_wide
@@ -87,7 +88,11 @@ class Run:
     )
 
     def __init__(
-        self, graph: Any, limits: QueryLimits, steps_max: int, new_context: Callable[[], Context]
+        self,
+        graph: GraphReads,
+        limits: QueryLimits,
+        steps_max: int,
+        new_context: Callable[[], Context],
     ) -> None:
         """Start a run on ``graph``, which is a root or an ``Overlay``.
 

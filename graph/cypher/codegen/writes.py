@@ -21,6 +21,8 @@ from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.create import one_type
 from rayft.graph.cypher.operators.statement_writer import map_of
 from rayft.graph.cypher.syntax import Expression
+from rayft.graph.storage.overlay import Overlay
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.vector import Kind
 
@@ -212,7 +214,9 @@ def _owner(g: Generator, subject: Value) -> tuple[str, str]:
     return f"type({subject.code}) is NodeRef", f"{subject.code}.id"
 
 
-def _replacing(graph: Any, of_node: bool, owner: int, values: Mapping[str, Any]) -> dict[str, Any]:
+def _replacing(
+    graph: GraphReads, of_node: bool, owner: int, values: Mapping[str, Any]
+) -> dict[str, Any]:
     """The changes for ``SET n = map``: the map, with null for each property that it lacks."""
     present = graph.node_properties(owner) if of_node else graph.relationship_properties(owner)
     return {**{key: None for key in present if key not in values}, **values}
@@ -245,6 +249,7 @@ def _delete_all(run: Run, values: list[Any], detach: bool) -> None:
             (nodes if type(value) is NodeRef else relationships).add(value.id)
         elif value is not None:
             raise FallbackError
+    assert isinstance(graph, Overlay)
     live = sorted(filter(graph.has_node, nodes))
     run.spend(_CHANGE_STEPS * (len(live) + len(relationships)))
     for node in live if detach else ():

@@ -22,6 +22,7 @@ from rayft.graph.cypher.syntax import (
     NotLabel,
 )
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import semantics
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
@@ -72,7 +73,7 @@ class _Entities(Protocol):
 class _Nodes:
     __slots__ = ("ids", "root")
 
-    def __init__(self, ids: IntArray, root: Any) -> None:
+    def __init__(self, ids: IntArray, root: GraphReads) -> None:
         self.ids = ids
         self.root = root
 
@@ -94,7 +95,7 @@ class _Nodes:
 class _Relationships:
     __slots__ = ("root", "types")
 
-    def __init__(self, types: IntArray, root: Any) -> None:
+    def __init__(self, types: IntArray, root: GraphReads) -> None:
         self.types = types
         self.root = root
 
@@ -107,7 +108,7 @@ class _Relationships:
             types = types.copy()
             for row in np.flatnonzero(types < 0).tolist():
                 name = deleted.type_of(ids.item(row))
-                types[row] = -1 if name is None else context.root.type_id(name)
+                types[row] = -1 if name is None else context.root.type_names.ids[name]
         return _Relationships(types, context.root)
 
     def known(self, name: str) -> bool:

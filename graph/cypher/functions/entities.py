@@ -266,7 +266,7 @@ def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef:
         raise wrong_type(name, "a Relationship", value)
     entry = context.root.relationship_entry(value.id)
     if entry is not None:
-        return NodeRef(entry[1 + end])
+        return NodeRef(entry[1:][end])
     return NodeRef(_ends(context, np.array([value.id], np.int64), end).item(0))
 
 

@@ -14,8 +14,8 @@ from rayft.graph.cypher.procedures.fulltext_procedures import query_texts
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.cypher.procedures.vector_procedures import call_failed, query_vectors
 from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR
-from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["SEARCHING", "VECTOR_INFO", "vector_indexes"]
@@ -130,7 +130,8 @@ def _text_procedures(entity: str) -> Iterator[Procedure]:
 def _vectors(name: str, entity: str, call: Call, arguments: Row) -> Iterator[Chunk]:
     found = query_vectors(name, entity, call, arguments)
     scores = found.columns["score"].data
-    index: VectorIndex = call.root.schema.indexes[arguments[0]]
+    index = call.root.schema.indexes[arguments[0]]
+    assert isinstance(index, VectorIndex)
     # The scores are Neo4j's, (1 + cosine) / 2 and 1 / (1 + square of the distance).
     similarity = 2 * scores - 1 if index.cosine else scores
     distance = 1 - similarity if index.cosine else 1 / np.maximum(scores, 1e-300) - 1
@@ -166,7 +167,7 @@ VECTOR_INFO: Final = (
 )
 
 
-def vector_indexes(root: Root, arguments: Row = ()) -> Iterator[Row]:
+def vector_indexes(root: GraphReads, arguments: Row = ()) -> Iterator[Row]:
     """All vector indexes; they grow as needed, so the capacity is the size."""
     for info in root.indexes():
         if info.kind != VECTOR:

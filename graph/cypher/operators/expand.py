@@ -27,6 +27,7 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.adjacency import spans
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -54,7 +55,7 @@ Found = tuple[IntArray, IntArray, IntArray]  # positions, relationships, neighbo
 
 
 def expand_pieces(
-    root: Any, ids: IntArray, direction: str, types: tuple[str, ...] | None
+    root: GraphReads, ids: IntArray, direction: str, types: tuple[str, ...] | None
 ) -> Iterable[Found]:
     """``root.expand`` in pieces of bounded size; positions are into ``ids``."""
     if len(ids) == 1 or len(ids) * root.degree_max(direction, types) <= _EXPAND_ROWS_MAX:
@@ -66,7 +67,7 @@ def expand_pieces(
 
 
 def _bounded(
-    root: Any, ids: IntArray, ends: IntArray, direction: str, types: tuple[str, ...] | None
+    root: GraphReads, ids: IntArray, ends: IntArray, direction: str, types: tuple[str, ...] | None
 ) -> Iterator[Found]:
     """Expand nodes in bounded pieces. ``ends`` has the running total of their degrees."""
     start = 0
@@ -285,7 +286,7 @@ class ExpandIntoOperator(Operator):
 
 
 def relationships_between(
-    root: Any,
+    root: GraphReads,
     sources: IntArray,
     targets: IntArray,
     direction: str,
@@ -337,7 +338,7 @@ def relationships_between(
 
 
 def _by_runs(
-    root: Any,
+    root: GraphReads,
     begin: IntArray,
     end: IntArray,
     heads: IntArray,
@@ -361,7 +362,7 @@ def _by_runs(
 
 
 def _between(
-    root: Any,
+    root: GraphReads,
     begin: IntArray,
     end: IntArray,
     direction: str,
@@ -524,7 +525,7 @@ class BoundRelationshipsOperator(Operator):
             ids, _ = entity_ids(chunk.columns[self.ends[self.bound.index(True)]], Kind.NODE)
             yield int(ids[row]), int(ids[row])
 
-    def _chains(self, root: Any, value: Any) -> Iterator[tuple[int, int]]:
+    def _chains(self, root: GraphReads, value: Any) -> Iterator[tuple[int, int]]:
         """(first node, last node) of the ways in which the list is a chain."""
         if value is None:
             return

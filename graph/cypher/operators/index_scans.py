@@ -30,6 +30,7 @@ from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.index.point_keys import box_around
 from rayft.graph.storage.index.ranges import RangeShape
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, POINT, RANGE, TEXT, IndexInfo
 from rayft.graph.values.references import boxed
 from rayft.graph.values.semantics import as_list, group_key
@@ -64,7 +65,7 @@ class Members:
         self.kind = kind
         self.vector = Kind.NODE if entity == NODE else Kind.RELATIONSHIP
 
-    def index(self, root: Any) -> IndexInfo:
+    def index(self, root: GraphReads) -> IndexInfo:
         index: IndexInfo | None = root.find_index(self.label, self.keys, self.kind, self.entity)
         assert index is not None, f"plan is older than the schema: no index on :{self.label}"
         return index
@@ -155,8 +156,8 @@ class IndexSeekOperator(_RowsOperator):
                 yield from self._row_by_row(execution, index, chunk)
             elif fixed:
                 found = root.index_lookup_one(index, [value.value(context) for value in self.given])
-                ids = Vector(members.vector, np.array(found, dtype=np.int64))
-                same = Chunk({members.variable: ids}, len(found))
+                ids = np.array(found, dtype=np.int64)
+                same = Chunk({members.variable: Vector(members.vector, ids)}, len(found))
                 if chunk.length == 1 == len(found):
                     yield chunk.with_columns(same.columns)
                 else:

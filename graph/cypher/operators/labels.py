@@ -20,6 +20,7 @@ from rayft.graph.cypher.operators.merge import index_for, row_keys
 from rayft.graph.cypher.operators.scans import NodeScanOperator
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
@@ -33,7 +34,7 @@ _CROSSED_ROWS_MAX = 4
 _LABELS_MAX = 16
 
 
-def _any_label(root: Any, ids: IntArray, labels: tuple[str, ...]) -> BoolArray:
+def _any_label(root: GraphReads, ids: IntArray, labels: tuple[str, ...]) -> BoolArray:
     found = np.zeros(len(ids), dtype=np.bool_)
     for label in labels:
         found |= root.has_label(ids, label)

@@ -33,6 +33,7 @@ from rayft.graph.cypher.operators.update import UpdateItems
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, POINT, SEARCHED, TEXT
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import PathRef, boxed
@@ -270,7 +271,7 @@ class MergeNodeOperator(BatchMergeOperator):
                 if key is not None:
                     first_rows.setdefault(tuple(key[p] for p in positions), row)
             probes = [tuple(column[row] for column in lists) for row in first_rows.values()]
-            _, ids = root.index_lookup(root.find_index(label, index_keys), probes)
+            _, ids = root.index_lookup(root.range_index(NODE, label, index_keys), probes)
             self._keep(execution, distinct(ids), columns, wanted, found)
             return found
         rarest = min(labels, key=counts_of(root).label_count) if labels else None
@@ -302,7 +303,7 @@ class MergeNodeOperator(BatchMergeOperator):
 
 
 def index_for(
-    root: Any, labels: tuple[str, ...], columns: Collection[str]
+    root: GraphReads, labels: tuple[str, ...], columns: Collection[str]
 ) -> tuple[str, tuple[str, ...]] | None:
     """(label, keys) of an index that the pattern's properties cover, the longest one."""
     best: tuple[str, tuple[str, ...]] | None = None

@@ -19,6 +19,7 @@ from rayft.graph.cypher.operators.base import (
     true_rows,
 )
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import PathRef, RelationshipRef, boxed, tighten
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -294,7 +295,7 @@ class BuildPathOperator(Operator):
             yield found
 
 
-def _ends(root: Any, columns: list[list[Any]]) -> dict[int, tuple[int, int]]:
+def _ends(root: GraphReads, columns: list[list[Any]]) -> dict[int, tuple[int, int]]:
     """id -> (source, target) of all relationships that stand in lists."""
     ids = {r.id for column in columns for v in column if isinstance(v, (list, tuple)) for r in v}
     if not ids:
@@ -350,12 +351,12 @@ class CountStoreOperator(Operator):
             yield chunk.with_columns({self.name: Vector.constant(count, chunk.length)})
 
 
-def stored_count(root: Any, what: str, label: str | None, types: tuple[str, ...]) -> int:
+def stored_count(root: GraphReads, what: str, label: str | None, types: tuple[str, ...]) -> int:
     """The count that a ``CountStore`` node of a plan asks for."""
     if what == "node":
         return int(root.node_count if label is None else root.label_count(label))
     if what == "property":
-        return int(root.value_count(label))
+        return root.value_count(label or "")
     if not types:
         return int(root.end_count(None) if what == "end" else root.relationship_count)
     count = root.end_count if what == "end" else root.type_count

@@ -19,6 +19,7 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.syntax import Direction
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.references import boxed
 from rayft.graph.values.semantics import as_list
@@ -208,7 +209,7 @@ class RelationshipScanOperator(Operator):
                     if len(ids):
                         yield from cross(chunk, self._with_ends(root, ids), rows)
 
-    def _with_ends(self, root: Any, ids: IntArray) -> Chunk:
+    def _with_ends(self, root: GraphReads, ids: IntArray) -> Chunk:
         sources, targets = root.relationship_ends(ids)
         if self.direction is Direction.IN:
             sources, targets = targets, sources

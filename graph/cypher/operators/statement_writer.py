@@ -27,6 +27,7 @@ from rayft.graph.errors import (
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.growth import growth_bytes
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import (
     Counters,
@@ -210,7 +211,7 @@ def stored(vector: Vector) -> Vector:
     return Vector.objects([copies.get(id(value), value) for value in values])
 
 
-def maps_of(vector: Vector, root: Any) -> list[Mapping[str, Any]]:
+def maps_of(vector: Vector, root: GraphReads) -> list[Mapping[str, Any]]:
     """Properties for each row, none of which may be null: a parameter that somebody forgot to fill
     must not remove what a node has.
     """
@@ -229,7 +230,7 @@ def maps_of(vector: Vector, root: Any) -> list[Mapping[str, Any]]:
     return maps
 
 
-def map_of(value: Any, root: Any) -> Mapping[str, Any] | None:
+def map_of(value: Any, root: GraphReads) -> Mapping[str, Any] | None:
     """A map, or the properties of a node or relationship, as a map."""
     if value is None or isinstance(value, dict):
         return value

@@ -10,7 +10,7 @@ from __future__ import annotations
 import numpy as np
 
 from rayft.graph.storage.base.keys import key_of
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Sample"]
@@ -28,7 +28,7 @@ class Sample:
 
     __slots__ = ("_degrees", "_nodes", "_root", "_shares")
 
-    def __init__(self, root: Root) -> None:
+    def __init__(self, root: GraphReads) -> None:
         self._root = root
         self._nodes: dict[str | None, IntArray] = {}
         self._degrees: dict[tuple[str | None, tuple[str, ...], str], float] = {}

@@ -5,8 +5,8 @@ from __future__ import annotations
 from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
-from rayft.graph.storage.store import Root
 
 __all__ = ["graph_magnitude", "statistics_of"]
 
@@ -16,7 +16,7 @@ _BITS = 3
 _SHARED_PLANS_ENTITIES_MAX = 10_000
 
 
-def statistics_of(root: Root) -> Statistics:
+def statistics_of(root: GraphReads) -> Statistics:
     """Counts and indexes of a root at this moment."""
     counts = counts_of(root)
 
@@ -47,13 +47,13 @@ def statistics_of(root: Root) -> Statistics:
     )
 
 
-def graph_magnitude(root: Root) -> tuple[int, int, bool, str]:
+def graph_magnitude(root: GraphReads) -> tuple[int, int, bool, str]:
     """A coarse size of a root's graph, which changes when its plans should be made anew.
 
     Small graphs of one size share their plans. A large one has its own, since the same number of
     nodes may be divided among labels quite differently, and a bad plan would cost much.
     """
-    nodes, relationships = root.alive.count, root.table.count
+    nodes, relationships = root.node_count, root.relationship_count
     owner = root.database if nodes + relationships > _SHARED_PLANS_ENTITIES_MAX else ""
     return (
         nodes.bit_length() // _BITS,

@@ -14,7 +14,7 @@ from rayft.graph.rights import Right
 from rayft.graph.storage.capture.change_events import LoggedTransaction
 from rayft.graph.storage.cdc.change_log import FULL, OFF
 from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import UUID
 from rayft.graph.values.references import objects
 from rayft.graph.values.temporal.values import UTC
@@ -38,14 +38,14 @@ _ROWS: Final = 64
 Row = tuple[Any, ...]
 
 
-def identifier(root: Root, number: int, place: int = _AFTER_ALL) -> str:
+def identifier(root: GraphReads, number: int, place: int = _AFTER_ALL) -> str:
     """The identifier of a change, or of a transaction's end, after which reading resumes."""
     database = UUID(root.database).bytes
     packed = _IDENTIFIER.pack(_VERSION, database, number, place, root.changes.branch())
     return urlsafe_b64encode(packed).decode()
 
 
-def _position(root: Root, text: str) -> tuple[int, int]:
+def _position(root: GraphReads, text: str) -> tuple[int, int]:
     """Decode an identifier to a transaction and a place in it. Raises ``GraphError``."""
     try:
         version, database, number, place, branch = _IDENTIFIER.unpack(urlsafe_b64decode(text))
@@ -69,7 +69,7 @@ def _invalid(text: str, why: str) -> GraphError:
     return GraphError(f"Invalid change identifier {text[:60]!r}: {why}.", code=INVALID)
 
 
-def _check_enabled(root: Root) -> None:
+def _check_enabled(root: GraphReads) -> None:
     if root.changes.mode == OFF:
         raise GraphError(
             "Change Data Capture is not currently enabled for this database. An administrator can "
@@ -78,17 +78,17 @@ def _check_enabled(root: Root) -> None:
         )
 
 
-def _current(root: Root, arguments: Row) -> list[Row]:
+def _current(root: GraphReads, arguments: Row) -> list[Row]:
     _check_enabled(root)
     return [(identifier(root, root.changes.next - 1),)]
 
 
-def _earliest(root: Root, arguments: Row) -> list[Row]:
+def _earliest(root: GraphReads, arguments: Row) -> list[Row]:
     _check_enabled(root)
     return [(identifier(root, root.changes.first - 1),)]
 
 
-def _metadata(root: Root, name: str, values: list[Any]) -> dict[str, Any]:
+def _metadata(root: GraphReads, name: str, values: list[Any]) -> dict[str, Any]:
     found = ChangeMetadata.of(values)
     return {
         "executingUser": found.user,
@@ -108,7 +108,7 @@ def _metadata(root: Root, name: str, values: list[Any]) -> dict[str, Any]:
 
 def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
     """Run ``db.cdc.query``, making rows lazily so that no transaction is whole in memory."""
-    root: Root = call.root
+    root = call.root
     _check_enabled(root)
     start, selectors = arguments
     check_selectors(selectors)
@@ -135,7 +135,7 @@ def _query(call: Call, arguments: Row) -> Iterator[Chunk]:
 
 
 def _records(call: Call, arguments: Row) -> Iterator[Chunk]:
-    root: Root = call.root
+    root = call.root
     _check_enabled(root)
     number, place = _position(root, arguments[0] or "")
     if place != _AFTER_ALL:
@@ -145,7 +145,7 @@ def _records(call: Call, arguments: Row) -> Iterator[Chunk]:
         yield _chunk(_RECORD, [(identifier(root, transaction), data)])
 
 
-def _status(root: Root, arguments: Row) -> list[Row]:
+def _status(root: GraphReads, arguments: Row) -> list[Row]:
     log = root.changes
     return [(log.mode, log.next - log.first, log.size, log.next - 1, log.following or None)]
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from rayft.graph.cypher.graph_script import GraphScript
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["dump_database"]
@@ -27,7 +27,7 @@ def dump_database(call: Call, schema: list[str]) -> Iterator[Chunk]:
 
 
 def _statements(call: Call, schema: list[str]) -> Iterator[str]:
-    root: Root = call.root
+    root: GraphReads = call.root
     script = GraphScript()
     yield from script.begin()
     for ids in _pages(call, root.scan_nodes):

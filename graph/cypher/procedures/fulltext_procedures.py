@@ -10,6 +10,7 @@ from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.cypher.procedures.vector_procedures import call_failed, searched_index
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.index.analyzers import ANALYZERS
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import FULLTEXT, NODE, RELATIONSHIP
 from rayft.graph.storage.search.fulltext import find_texts
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -72,14 +73,14 @@ def _number(procedure: str, options: dict[str, Any], name: str) -> int | None:
     return value
 
 
-def _analyzers(root: Any, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+def _analyzers(root: GraphReads, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
     return [
         (name, analyzer.description, sorted(analyzer.stop_words))
         for name, analyzer in sorted(ANALYZERS.items())
     ]
 
 
-def _nothing(root: Any, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+def _nothing(root: GraphReads, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
     return []
 
 

@@ -23,7 +23,7 @@ from rayft.graph.restricted.rules import ReadRules
 from rayft.graph.restricted.view import rules_by_names, stored_root
 from rayft.graph.storage.base.property_types import type_of
 from rayft.graph.storage.cells.properties import Properties
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray, Kind
 
 __all__ = ["Group", "Survey", "survey"]
@@ -51,7 +51,7 @@ class Survey:
     connections: dict[tuple[str, int, int], Group]
 
 
-def survey(root: Root, budget: Budget, *, properties: bool = True) -> Survey:
+def survey(root: GraphReads, budget: Budget, *, properties: bool = True) -> Survey:
     """Count nodes and relationships; without ``properties`` the groups list none.
 
     Raises:
@@ -121,7 +121,9 @@ def _allowed(groups: dict[Any, Group], rules: ReadRules, *, of_nodes: bool) -> d
     return found
 
 
-def _scanned(root: Root, budget: Budget, *, of_nodes: bool, properties: bool) -> dict[Any, Group]:
+def _scanned(
+    root: GraphReads, budget: Budget, *, of_nodes: bool, properties: bool
+) -> dict[Any, Group]:
     """Like ``_added``, by a scan of a view that shows its transaction's own writes."""
     found: dict[Any, Group] = {}
     read = root.node_property if of_nodes else root.relationship_property
@@ -144,7 +146,7 @@ def _scanned(root: Root, budget: Budget, *, of_nodes: bool, properties: bool) ->
     return found
 
 
-def _connections(root: Root, ids: IntArray) -> tuple[IntArray, list[Any]]:
+def _connections(root: GraphReads, ids: IntArray) -> tuple[IntArray, list[Any]]:
     """Like ``Root.label_sets``, for the types of relationships with the labels of both ends."""
     ends, sets = root.label_sets(np.concatenate(root.relationship_ends(ids)))
     width = len(sets)

@@ -17,6 +17,7 @@ from rayft.graph.cypher.analysis.kinds import SUBGRAPH, shown
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherSemanticError, CypherTypeError
 from rayft.graph.rights import Right
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
 from rayft.graph.values.semantics import type_name
@@ -62,7 +63,7 @@ class Call:
     chunks need no others.
     """
 
-    root: Any
+    root: GraphReads
     budget: Budget
     wanted: frozenset[str]
     memo: dict[str, Any] = field(default_factory=dict)
@@ -95,7 +96,7 @@ class Procedure:
     name: str
     inputs: tuple[tuple[str, str], ...]
     outputs: tuple[tuple[str, str], ...]
-    run: Callable[[Any, tuple[Any, ...]], Rows] | None = None
+    run: Callable[[GraphReads, tuple[Any, ...]], Rows] | None = None
     compute: Callable[[Call, tuple[Any, ...]], Iterable[Chunk]] | None = None
     rows: Callable[[Call, tuple[Any, ...]], Rows] | None = None
     defaults: tuple[Any, ...] = ()
@@ -139,22 +140,22 @@ class Procedure:
 Procedures = Mapping[str, Procedure]
 
 
-def _in_use(root: Any, names: Iterable[str], entity: str) -> Rows:
+def _in_use(root: GraphReads, names: Iterable[str], entity: str) -> Rows:
     """These names, and those that an index or a constraint is about."""
     indexed = (name for i in root.indexes() if i.entity == entity for name in i.labels)
     ruled = (rule.label for rule in root.constraints() if rule.entity == entity)
     return [(name,) for name in dict.fromkeys((*names, *indexed, *ruled)) if name]
 
 
-def _labels(root: Any, arguments: tuple[Any, ...]) -> Rows:
+def _labels(root: GraphReads, arguments: tuple[Any, ...]) -> Rows:
     return _in_use(root, root.labels(), NODE)
 
 
-def _types(root: Any, arguments: tuple[Any, ...]) -> Rows:
+def _types(root: GraphReads, arguments: tuple[Any, ...]) -> Rows:
     return _in_use(root, root.types(), RELATIONSHIP)
 
 
-def _keys(root: Any, arguments: tuple[Any, ...]) -> Rows:
+def _keys(root: GraphReads, arguments: tuple[Any, ...]) -> Rows:
     return [(name,) for name in root.keys()]  # noqa: SIM118 - not a dictionary
 
 
@@ -181,7 +182,7 @@ def components_25(plain: Procedure) -> Procedure:
     )
 
 
-def _ping(root: Any, arguments: tuple[Any, ...]) -> Rows:
+def _ping(root: GraphReads, arguments: tuple[Any, ...]) -> Rows:
     return [(True,)]
 
 

@@ -22,6 +22,7 @@ from rayft.graph.cypher.runtime.evaluation import PARAMETER_MISSING, Context, Sc
 from rayft.graph.cypher.syntax import EVERY, Parameter, SchemaCommand, ValueType
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
 from rayft.graph.storage.base.property_types import joined_types
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
     KEY,
     SEARCHED,
@@ -34,7 +35,6 @@ from rayft.graph.storage.schema import (
     Schema,
     shown,
 )
-from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.schema_changes import index_in_the_way
 from rayft.graph.values.references import boxed
@@ -54,7 +54,7 @@ def evaluated_options(command: SchemaCommand, context: Context) -> Any:
 
 def schema_write_set(
     command: SchemaCommand,
-    root: Root,
+    root: GraphReads,
     parameters: Mapping[str, Any] | None = None,
     options: Any = None,
 ) -> WriteSet:
@@ -107,7 +107,7 @@ def _name(command: SchemaCommand) -> str | None:
     return command.name
 
 
-def _create(command: SchemaCommand, root: Root, write_set: WriteSet, options: Any) -> None:
+def _create(command: SchemaCommand, root: GraphReads, write_set: WriteSet, options: Any) -> None:
     label, schema = command.label, root.schema
     assert label is not None, "the grammar asks for a label"
     content = command.if_exists or command.lenient
@@ -170,7 +170,7 @@ def _free_name(spec: IndexSpec | ConstraintSpec, schema: Schema) -> str:
     return name
 
 
-def _same(wanted: ConstraintSpec, root: Root) -> bool:
+def _same(wanted: ConstraintSpec, root: GraphReads) -> bool:
     """Whether a constraint asks for the same already; a key asks for uniqueness too."""
     kinds = (UNIQUE, KEY) if wanted.kind == UNIQUE else (wanted.kind,)
     place = (wanted.entity, wanted.label, wanted.properties, wanted.type)
@@ -199,7 +199,7 @@ def _types(wanted: ValueType) -> str:
     return joined_types(names)
 
 
-def _index_name(command: SchemaCommand, root: Root) -> str | None:
+def _index_name(command: SchemaCommand, root: GraphReads) -> str | None:
     """The index that Memgraph's DROP describes. That of a constraint is none."""
     return _name_among(command, (info for info in root.indexes() if info.constraint is None))
 

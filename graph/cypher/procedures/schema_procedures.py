@@ -10,8 +10,8 @@ from rayft.graph.cypher.apoc.support.type_names import apoc_type
 from rayft.graph.cypher.procedures.graph_schema import Group, Survey, survey
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.errors import GraphError, SchemaError
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
-from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk
@@ -114,7 +114,7 @@ def _visualization(call: Call, arguments: Row) -> list[Chunk]:
     return chunk(_LABEL_GRAPH, [(nodes, relationships)])
 
 
-def _shown_label(root: Root, label: str) -> dict[str, Any]:
+def _shown_label(root: GraphReads, label: str) -> dict[str, Any]:
     rules = [info for info in root.constraints() if (info.entity, info.label) == (NODE, label)]
     indexes = [
         ",".join(info.properties)
@@ -176,7 +176,7 @@ def _meta(call: Call, arguments: Row) -> list[Chunk]:
     return chunk(_META, rows)
 
 
-def _meta_property(root: Root, entity: str, name: str, key: str, types: Counter[str]) -> Row:
+def _meta_property(root: GraphReads, entity: str, name: str, key: str, types: Counter[str]) -> Row:
     kind = types.most_common(1)[0][0]
     several = kind.startswith("LIST")
     rules = [
@@ -209,7 +209,7 @@ def _meta_property(root: Root, entity: str, name: str, key: str, types: Counter[
 # what is always so
 
 
-def _nothing(root: Root, arguments: Row) -> list[Row]:
+def _nothing(root: GraphReads, arguments: Row) -> list[Row]:
     return []
 
 
@@ -231,7 +231,7 @@ def _await(call: Call, arguments: Row) -> list[Chunk]:
     return []
 
 
-def _known_index(root: Root, arguments: Row) -> list[Row]:
+def _known_index(root: GraphReads, arguments: Row) -> list[Row]:
     name = arguments[0]
     if name not in root.schema.indexes:
         raise SchemaError(
@@ -240,7 +240,7 @@ def _known_index(root: Root, arguments: Row) -> list[Row]:
     return []
 
 
-def _client_settings(root: Root, arguments: Row) -> list[Row]:
+def _client_settings(root: GraphReads, arguments: Row) -> list[Row]:
     return [
         (
             "client.allow_telemetry",
@@ -251,7 +251,7 @@ def _client_settings(root: Root, arguments: Row) -> list[Row]:
     ]
 
 
-def _current_user(root: Root, arguments: Row) -> list[Row]:
+def _current_user(root: GraphReads, arguments: Row) -> list[Row]:
     return [("", [], [])]
 
 

@@ -29,6 +29,7 @@ from rayft.graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_
 from rayft.graph.cypher.syntax import server_tables
 from rayft.graph.rights import Right
 from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
@@ -45,7 +46,6 @@ from rayft.graph.storage.schema import (
     ConstraintInfo,
     IndexInfo,
 )
-from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk
 
 __all__ = [
@@ -185,7 +185,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     ``procedures``: what there is to list.
     """
     listed = {**procedures, "mg.procedures": _LISTING, "mg.functions": _FUNCTIONS}
-    rows: Mapping[str, Callable[[Root], Iterable[Row]]] = {
+    rows: Mapping[str, Callable[[GraphReads], Iterable[Row]]] = {
         "indexes": lambda root: map(_index_row, _numbered(_listed(root))),
         "constraints": lambda root: map(_constraint_row, _numbered(root.constraints())),
         CONSTRAINTS_25: lambda root: map(_constraint_row_25, _numbered(root.constraints())),
@@ -213,7 +213,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         if what == "dump":
             return Procedure("@show dump", (), (("QUERY", "string"),), compute=_dump)
 
-        def run(root: Root, arguments: tuple[Any, ...]) -> Iterable[Row]:
+        def run(root: GraphReads, arguments: tuple[Any, ...]) -> Iterable[Row]:
             found = rows[what](root)
             (chosen,) = arguments
             if not chosen:
@@ -225,7 +225,7 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         outputs = tuple((column, "any") for column in columns)
         return Procedure(f"@show {what}", (("chosen", "any"),), outputs, run, defaults=((),))
 
-    def memgraph(root: Root, arguments: Row) -> list[Row]:
+    def memgraph(root: GraphReads, arguments: Row) -> list[Row]:
         return [
             (name, each.writes, "", signature(each), False) for name, each in sorted(listed.items())
         ]
@@ -235,13 +235,13 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
     return {**found, _LISTING.name: replace(_LISTING, run=memgraph), _FUNCTIONS.name: _FUNCTIONS}
 
 
-def shown_indexes(root: Root) -> list[dict[str, Any]]:
+def shown_indexes(root: GraphReads) -> list[dict[str, Any]]:
     """The rows of SHOW INDEXES, by the names of their columns."""
     rows = map(_index_row, _numbered(_listed(root)))
     return [dict(zip(SHOW_COLUMNS["indexes"], row, strict=True)) for row in rows]
 
 
-def shown_constraints(root: Root) -> list[dict[str, Any]]:
+def shown_constraints(root: GraphReads) -> list[dict[str, Any]]:
     """The rows of SHOW CONSTRAINTS, by the names of their columns."""
     rows = map(_constraint_row, _numbered(root.constraints()))
     return [dict(zip(SHOW_COLUMNS["constraints"], row, strict=True)) for row in rows]
@@ -260,7 +260,7 @@ def _given(what: str) -> Procedure:
         """The names that choose a row. The empty one stands for the home database."""
         return [row[key], *row.get("aliases", ()), *([""] if row.get("home") else [])]
 
-    def run(root: Root, arguments: Row) -> list[Row]:
+    def run(root: GraphReads, arguments: Row) -> list[Row]:
         rows, chosen = arguments
         wanted = _flat(chosen)
         found = (row for row in rows if not chosen or any(name in wanted for name in names(row)))
@@ -271,7 +271,7 @@ def _given(what: str) -> Procedure:
     return Procedure(f"@given {what}", inputs, outputs, run, defaults=((),))
 
 
-def _listed(root: Root) -> list[Index]:
+def _listed(root: GraphReads) -> list[Index]:
     return [root.schema.indexes[info.name] for info in root.indexes()]
 
 
@@ -385,7 +385,7 @@ def _pattern(info: IndexInfo | ConstraintInfo) -> tuple[str, list[str]]:
     return pattern, [f"{variable}.{quoted_name(name)}" for name in info.properties]
 
 
-def _index_info(root: Root) -> Iterator[Row]:
+def _index_info(root: GraphReads) -> Iterator[Row]:
     """Memgraph's form: one property is shown bare, several as a list; none that a constraint owns.
 
     Programs drop whatever is shown here and not in their models.
@@ -446,7 +446,7 @@ def _create_constraint(info: ConstraintInfo) -> str:
     )
 
 
-def _constraint_info(root: Root) -> Iterator[Row]:
+def _constraint_info(root: GraphReads) -> Iterator[Row]:
     """Memgraph's form, which knows of constraints on nodes alone; a key is two of them."""
     for info in root.constraints():
         if info.entity != NODE:

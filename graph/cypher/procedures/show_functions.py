@@ -7,7 +7,7 @@ from typing import Any
 
 from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.functions.registry import descriptions
-from rayft.graph.storage.store import Root
+from rayft.graph.storage.reading.interface import GraphReads
 
 __all__ = ["FUNCTION_COLUMNS", "all_functions", "built_in_functions", "user_defined_functions"]
 
@@ -27,15 +27,15 @@ FUNCTION_COLUMNS = (
 )
 
 
-def all_functions(root: Root) -> Iterable[tuple[Any, ...]]:
+def all_functions(root: GraphReads) -> Iterable[tuple[Any, ...]]:
     return [_function_row(function) for function in descriptions()]
 
 
-def built_in_functions(root: Root) -> Iterable[tuple[Any, ...]]:
+def built_in_functions(root: GraphReads) -> Iterable[tuple[Any, ...]]:
     return [_function_row(function) for function in descriptions() if function.built_in]
 
 
-def user_defined_functions(root: Root) -> Iterable[tuple[Any, ...]]:
+def user_defined_functions(root: GraphReads) -> Iterable[tuple[Any, ...]]:
     return [_function_row(function) for function in descriptions() if not function.built_in]
 
 

@@ -15,8 +15,8 @@ from typing import Any
 from rayft.graph.cypher.procedures.graph_schema import Group, survey
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
-from rayft.graph.storage.store import Root
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["CONFIGURATION", "TOOL_PROCEDURES", "schema_info"]
@@ -50,7 +50,7 @@ def _info(name: str = "") -> Any:
     return compute
 
 
-def _list_config(root: Root, arguments: Row) -> list[Row]:
+def _list_config(root: GraphReads, arguments: Row) -> list[Row]:
     part = (arguments[0] or "").lower()
     return [
         (name, text, value, False, value, value, False, "")
@@ -59,7 +59,7 @@ def _list_config(root: Root, arguments: Row) -> list[Row]:
     ]
 
 
-def _checked_name(root: Root, arguments: Row) -> list[Row]:
+def _checked_name(root: GraphReads, arguments: Row) -> list[Row]:
     """Refuse an empty name, and do nothing else: names exist once something has them."""
     if not arguments[0]:
         raise CypherArgumentError(
@@ -73,7 +73,7 @@ def of_gateways(
 ) -> Procedure:
     """A procedure that gateways answer. The engine only lists it: it knows no clients."""
 
-    def refuse(root: Root, arguments: Row) -> list[Row]:
+    def refuse(root: GraphReads, arguments: Row) -> list[Row]:
         raise CypherArgumentError(
             f"CALL {name}(...) must be a statement by itself, sent over Bolt. YIELD, WHERE and "
             "RETURN may follow, but no clause that uses the graph."
@@ -82,7 +82,7 @@ def of_gateways(
     return Procedure(name, inputs, outputs, refuse, defaults=defaults, description=text)
 
 
-def _query_jmx(root: Root, arguments: Row) -> list[Row]:
+def _query_jmx(root: GraphReads, arguments: Row) -> list[Row]:
     """Answer ``dbms.queryJmx`` with no rows, because there is no Java virtual machine."""
     if not _JMX_PATTERN.fullmatch(arguments[0] or ""):
         raise CypherArgumentError(
@@ -98,7 +98,7 @@ _UPGRADED = "The servers raise the format of their data by themselves: see SHOW 
 _SECTIONS = ("GRAPH COUNTS", "TOKENS", "QUERIES")
 
 
-def _retrieve(root: Root, arguments: Row) -> list[Row]:
+def _retrieve(root: GraphReads, arguments: Row) -> list[Row]:
     section = (arguments[0] or "").upper()
     if section == "GRAPH COUNTS":
         return [(section, _counts(root))]
@@ -112,7 +112,7 @@ def _retrieve(root: Root, arguments: Row) -> list[Row]:
     )
 
 
-def _counts(root: Root) -> dict[str, Any]:
+def _counts(root: GraphReads) -> dict[str, Any]:
     nodes = [{"label": label, "count": root.label_count(label)} for label in root.labels()]
     types = [{"relationshipType": t, "count": root.type_count(t)} for t in root.types()]
     indexes = [
@@ -127,7 +127,7 @@ def _counts(root: Root) -> dict[str, Any]:
     }
 
 
-def _not_collected(root: Root, arguments: Row) -> list[Row]:
+def _not_collected(root: GraphReads, arguments: Row) -> list[Row]:
     return [(arguments[0], False, "Rayft does not collect queries.")]
 
 

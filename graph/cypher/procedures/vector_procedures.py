@@ -170,6 +170,7 @@ def _search(entity: str, name: str) -> Procedure:
                 )
         if type(limit) is not int or limit < 0:
             raise CypherArgumentError(f"The LIMIT of SEARCH must be an integer from 0 on: {limit}")
+        assert isinstance(index, VectorIndex)
         numbers = numbers_of(query)
         vector = None if numbers is None else index.normalised(numbers)
         if query is not None and vector is None:

@@ -7,10 +7,9 @@ arrays for each DELETE.
 
 from __future__ import annotations
 
-from typing import Any
-
 import numpy as np
 
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.vector import IntArray
 
@@ -22,7 +21,7 @@ class DeletedRelationships:
 
     __slots__ = ("_buried", "_known", "_root")
 
-    def __init__(self, root: Any) -> None:
+    def __init__(self, root: GraphReads) -> None:
         self._root = root
         self._buried: list[tuple[IntArray, ...]] = []
         self._known: dict[int, tuple[str, int, int]] = {}

@@ -28,6 +28,7 @@ from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.notifications import Notification
 from rayft.graph.rights import Right
 from rayft.graph.storage.cells.value_codes import Coded
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.references import boxed, tighten
@@ -155,7 +156,7 @@ def _no_deadline() -> None:
 class Context:
     """One run of a plan. Not shared between threads."""
 
-    root: Any
+    root: GraphReads
     parameters: Mapping[str, Any]
     # Time of the statement, given from outside: the engine reads no clock of its own.
     now: Moment

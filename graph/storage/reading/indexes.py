@@ -276,11 +276,15 @@ class IndexReads(Reads):
         """Read the properties of an index or constraint for ``ids``, whatever their labels."""
         read = self.node_property if rule.entity == NODE else self.relationship_property
         if isinstance(rule, IndexInfo) and rule.whole:
-            held = self.columns_of(rule).texts(ids, self.key_names.names)
+            held = self._columns_of(rule).texts(ids, self.key_names.names)
             return [all_texts(held, len(ids))]
         return [read(ids, name) for name in rule.properties]
 
-    def columns_of(self, rule: IndexInfo | ConstraintInfo) -> Properties:
+    def stored_values(self, rule: IndexInfo | ConstraintInfo, key: str, ids: IntArray) -> list[Any]:
+        """The values of a known property in their stored form, in which vectors are packed."""
+        return self._columns_of(rule)[self.key_names.ids[key]].stored(ids)
+
+    def _columns_of(self, rule: IndexInfo | ConstraintInfo) -> Properties:
         """The node or relationship columns, as an index or constraint needs, by key number."""
         return self.node_columns if rule.entity == NODE else self.relationship_columns
 
@@ -306,7 +310,7 @@ class IndexReads(Reads):
             number = self.key_names.ids.get(index.info.properties[0])
             if number is None:
                 return [None] * len(ids)
-            return index.stored_keys(self.columns_of(index.info)[number].stored(ids))
+            return index.stored_keys(self._columns_of(index.info)[number].stored(ids))
         return index.keys(self.values_of(index.info, ids))
 
     def live_max(self, index: Index) -> int:
@@ -317,7 +321,7 @@ class IndexReads(Reads):
             return sum(map(count, info.labels))
         needed = info.properties if index.partial else info.properties[:1]
         numbers = [self.key_names.ids[name] for name in needed if name in self.key_names.ids]
-        values = sum([self.columns_of(info)[number].count for number in numbers])
+        values = sum([self._columns_of(info)[number].count for number in numbers])
         return min(sum(map(count, info.labels)), values)
 
     def serving_index(self, info: IndexInfo) -> Index:

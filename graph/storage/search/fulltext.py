@@ -22,7 +22,7 @@ from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.index.analyzers import ANALYZERS, DEFAULT_ANALYZER, find_analyzer
 from rayft.graph.storage.index.words import Documents, Field, FulltextIndex, Scores
-from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EVERY, IndexInfo
 from rayft.graph.storage.search import lucene as q
 from rayft.graph.values.regex_matching import JavaPattern
@@ -47,7 +47,7 @@ Check = Callable[[], None]
 
 
 def find_texts(
-    root: IndexReads,
+    root: GraphReads,
     info: IndexInfo,
     query: str,
     check: Check,
@@ -80,7 +80,7 @@ def find_texts(
 
 
 def _verified_hits(
-    root: IndexReads,
+    root: GraphReads,
     index: FulltextIndex,
     found: Documents,
     size: int,

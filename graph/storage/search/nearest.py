@@ -14,7 +14,7 @@ import numpy as np
 
 from rayft.graph.storage.index.neighbours import Floats
 from rayft.graph.storage.index.vectors import VectorIndex
-from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.writes.index_upkeep import members_of
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -33,7 +33,7 @@ _ROUNDING = 1e-5
 
 
 def nearest(
-    root: IndexReads, info: IndexInfo, vector: Floats, count: int, keep: Keep | None = None
+    root: GraphReads, info: IndexInfo, vector: Floats, count: int, keep: Keep | None = None
 ) -> tuple[IntArray, Floats]:
     """Find the ``count`` members of a vector index nearest to ``vector``, with their scores.
 
@@ -64,7 +64,7 @@ def nearest(
 
 
 def _scored_members(
-    root: IndexReads, index: VectorIndex, ids: IntArray, vector: Floats, keep: Keep | None
+    root: GraphReads, index: VectorIndex, ids: IntArray, vector: Floats, keep: Keep | None
 ) -> tuple[IntArray, Floats]:
     """Score those of ``ids`` that are members with a fitting vector in this root."""
     if len(ids):
@@ -74,7 +74,7 @@ def _scored_members(
     number = root.key_names.ids.get(index.info.properties[0])
     if number is None or not len(ids):
         return np.empty(0, np.int64), np.empty(0, np.float32)
-    values = root.columns_of(index.info)[number].stored(ids)
+    values = root.stored_values(index.info, index.info.properties[0], ids)
     rows, others = index.stored_vectors(values, len(vector))
     whole = np.isfinite(others).all(axis=1)  # packed numbers may be infinite, or all 0
     return ids[rows][whole], index.scores(vector, others[whole])

@@ -20,6 +20,7 @@ from __future__ import annotations
 import struct
 import weakref
 from functools import partial
+from typing import Any
 
 import numpy as np
 
@@ -58,7 +59,7 @@ _RUN_HEAD = struct.Struct("<iBBxx")
 _PATCH_END = struct.Struct("<qH")
 # The nodes with dead entries are listed in 16 bits each, or have a bit each if that is shorter.
 _MASK_BYTES = CHUNK_IDS // 8
-_ID_TYPES = {4: np.dtype(np.int32), 8: np.dtype(np.int64)}
+_ID_TYPES: dict[int, np.dtype[Any]] = {4: np.dtype(np.int32), 8: np.dtype(np.int64)}
 
 
 class _StoredRun(Run):

@@ -28,6 +28,7 @@ from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
 from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import FULLTEXT, RANGE, UNIQUE, VECTOR, IndexInfo, Schema
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -147,7 +148,7 @@ Saved = Callable[[IndexInfo], Mapping[int, SavedNeighbours]]
 _KINDS: dict[str, type[Index]] = {VECTOR: VectorIndex, FULLTEXT: FulltextIndex}
 
 
-def members_of(root: IndexReads, info: IndexInfo) -> Iterator[IntArray]:
+def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntArray]:
     """Yield the ids of all entities with an index's labels or types, each once, in batches."""
     for place, label in enumerate(info.labels):
         one = replace(info, label=label, more_labels=())

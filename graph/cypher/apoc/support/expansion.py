@@ -20,6 +20,7 @@ import numpy as np
 
 from rayft.graph.cypher.apoc.support.selection import Step, nodes_of, steps_of
 from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef
 
 __all__ = ["Expansion", "expand"]
@@ -81,7 +82,7 @@ class _LabelFilter:
         return _Verdict(not ends_only, True) if not self.allowed or has(self.allowed) else _PRUNED
 
 
-def _ids(root: Any, *given: Any) -> frozenset[int]:
+def _ids(root: GraphReads, *given: Any) -> frozenset[int]:
     """The nodes of the first of some settings that names any."""
     found = (frozenset(node.id for node in nodes_of(root, nodes)) for nodes in given)
     return next(filter(None, found), frozenset())
@@ -123,7 +124,7 @@ class Expansion:
     denied: frozenset[int]
 
     @staticmethod
-    def of(root: Any, config: Mapping[str, Any]) -> Expansion:
+    def of(root: GraphReads, config: Mapping[str, Any]) -> Expansion:
         """Read the configuration of a path expansion. Raises ``ValueError`` if it is wrong."""
         from_start = bool(config.get("beginSequenceAtStart", True))
         labels, types = _filters(config, from_start)
@@ -154,7 +155,7 @@ class Expansion:
             return self.steps[depth % len(self.steps)]
         return self.steps[1 + (depth - 1) % (len(self.steps) - 1) if depth else 0]
 
-    def judge(self, root: Any, path: PathRef) -> _Verdict:
+    def judge(self, root: GraphReads, path: PathRef) -> _Verdict:
         """What all filters together say of a path."""
         depth, node = len(path.relationships), path.nodes[-1]
         labels, nodes = self._by_labels(root, node, depth), self._by_nodes(node, depth)
@@ -164,7 +165,7 @@ class Expansion:
             labels.continued and nodes.continued and below_max,
         )
 
-    def _by_labels(self, root: Any, node: int, depth: int) -> _Verdict:
+    def _by_labels(self, root: GraphReads, node: int, depth: int) -> _Verdict:
         ends_only = any(step.ends or step.terminators for step in self.labels)
         if not depth and not (self.filter_start and self.from_start):
             return _Verdict(not ends_only, True)
@@ -232,7 +233,7 @@ def expand(call: Call, start: Sequence[NodeRef], wanted: Expansion) -> Iterator[
             add(_longer(root, path, wanted))
 
 
-def _longer(root: Any, path: PathRef, wanted: Expansion) -> Iterator[PathRef]:
+def _longer(root: GraphReads, path: PathRef, wanted: Expansion) -> Iterator[PathRef]:
     """Yield the path extended by each relationship that the filter allows at its end."""
     node = np.array(path.nodes[-1:], dtype=np.int64)
     # No path goes back at once by the relationship that it came by.

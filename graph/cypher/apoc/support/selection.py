@@ -7,6 +7,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.references import NodeRef, RelationshipRef
 from rayft.graph.values.vector import IntArray
@@ -40,13 +41,13 @@ def ids_of(entities: Any) -> IntArray:
     return np.array([entity.id for entity in entities], dtype=np.int64)
 
 
-def neighbours(root: Any, node: NodeRef, step: Step) -> tuple[list[int], list[int]]:
+def neighbours(root: GraphReads, node: NodeRef, step: Step) -> tuple[list[int], list[int]]:
     """Relationships of a node and the nodes at their other ends."""
     _, relationships, nodes = root.expand(ids_of([node]), step.direction, step.types)
     return relationships.tolist(), nodes.tolist()
 
 
-def nodes_of(root: Any, value: Any) -> Iterator[NodeRef]:
+def nodes_of(root: GraphReads, value: Any) -> Iterator[NodeRef]:
     """The nodes that a value means: nodes, ids, element ids, or lists of them.
 
     Raises:
@@ -55,12 +56,12 @@ def nodes_of(root: Any, value: Any) -> Iterator[NodeRef]:
     yield from _entities(root, value, NodeRef, node_number, "nodes_alive")
 
 
-def relationships_of(root: Any, value: Any) -> Iterator[RelationshipRef]:
+def relationships_of(root: GraphReads, value: Any) -> Iterator[RelationshipRef]:
     """The relationships that a value means, as ``nodes_of``."""
     yield from _entities(root, value, RelationshipRef, relationship_number, "relationships_alive")
 
 
-def _entities(root: Any, value: Any, kind: Any, read: Any, alive: str) -> Iterator[Any]:
+def _entities(root: GraphReads, value: Any, kind: Any, read: Any, alive: str) -> Iterator[Any]:
     if value is None:
         return
     if isinstance(value, (list, tuple)):

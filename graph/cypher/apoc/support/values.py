@@ -13,6 +13,7 @@ from rayft.graph.cypher.functions.scalar import to_string
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX, STRING_CHARS_MAX
 from rayft.graph.errors import too_large
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import group_key
@@ -55,7 +56,7 @@ def properties_from(context: Context, value: Any) -> dict[str, Any]:
     return properties_in(context.root, value)
 
 
-def properties_in(root: Any, value: Any) -> dict[str, Any]:
+def properties_in(root: GraphReads, value: Any) -> dict[str, Any]:
     """What ``properties_from`` gives in a state of the graph."""
     if type(value) is NodeRef:
         found: dict[str, Any] = root.node_properties(value.id)

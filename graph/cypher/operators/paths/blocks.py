@@ -12,7 +12,6 @@ from __future__ import annotations
 from abc import abstractmethod
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Any
 
 import numpy as np
 
@@ -20,6 +19,7 @@ from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, p
 from rayft.graph.cypher.operators.paths.walks import Matrix, relationship_lists
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.storage.base.distinct import among
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -100,7 +100,11 @@ class TrailsOperator(Operator):
         return self.maximum
 
     def fresh(
-        self, root: Any, before: Matrix, relationships: IntArray, ends: tuple[IntArray, IntArray]
+        self,
+        root: GraphReads,
+        before: Matrix,
+        relationships: IntArray,
+        ends: tuple[IntArray, IntArray],
     ) -> BoolArray:
         """Which trails may go on with a relationship, or a repetition with it, from end to end."""
         if self.mode is PathMode.WALK:

@@ -14,6 +14,7 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.errors import ConnectedNodeError, ConstraintError, GraphError
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.restricted.view import RestrictedRoot, stored_root
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.store import Root
 from tests.unit.graph.engine.engine_support import Graph
 
@@ -78,6 +79,7 @@ def run(graph, given, *texts, policy=NEVER, **names):
 def test_each_name_of_a_root_is_offered_by_the_view_or_withheld():
     public = {name for name in dir(Root) if not name.startswith("_")}
     assert sorted(public - set(dir(RestrictedRoot))) == WITHHELD
+    assert set(dir(GraphReads)) & set(WITHHELD) == {"changes"}
 
 
 def test_only_these_modules_look_behind_a_view():
