@@ -13,6 +13,9 @@ import pytest
 import structlog
 from pytest import MonkeyPatch
 
+from rayft.actors.backup import choosing, retention, verification
+from rayft.actors.backup.access import SavedAccess
+from rayft.actors.backup.standby import cluster as standby_cluster
 from rayft.actors.execution.database import Databases
 from rayft.actors.server.assembly import Assembly
 from rayft.actors.server.repair import erasure
@@ -95,6 +98,76 @@ def erasure_keeps_the_graphs(patch: MonkeyPatch) -> None:
 @mutation(f"create_database {_ERASURE}", servers=1)
 def erasure_keeps_the_files(patch: MonkeyPatch) -> None:
     patch.setattr(Space, "empty_files", lambda *_: iter(()))
+
+
+_RESET = "keep_past create_nodes back_up_on_schedule reset_database"
+_DENIAL = "create_nodes create_user grant deny_or_revoke"
+
+
+@mutation("create_database back_up_on_schedule back_up_once lose_everything back_up_once", 1)
+def keep_deletes_for_a_lost_cluster(patch: MonkeyPatch) -> None:
+    maker = retention._other_maker
+    patch.setattr(retention, "_other_maker", lambda *a: "" if "cluster" in maker(*a) else maker(*a))
+    patch.setattr(retention, "_things", lambda _: {})
+
+
+@mutation(f"back_up_on_schedule {_RESET} back_up_for_the_log", servers=1)
+def extra_backup_pushes_one_out(patch: MonkeyPatch) -> None:
+    patch.setattr(retention, "_first_kept", lambda own, _, policy: max(0, len(own) - policy.keep))
+
+
+@mutation("back_up_on_schedule back_up_on_schedule back_up_once", servers=1)
+def keep_deletes_for_a_schedule(patch: MonkeyPatch) -> None:
+    patch.setattr(retention, "_other_maker", lambda *_: "")
+
+
+@mutation(f"{_DENIAL} restore_a_copy", servers=1)
+def denials_stay_behind(patch: MonkeyPatch) -> None:
+    patch.setattr(SavedAccess, "restore_denials", lambda *_: None)
+
+
+@mutation(f"back_up_on_schedule {_DENIAL} lose_everything", servers=1)
+def users_stay_behind(patch: MonkeyPatch) -> None:
+    patch.setattr(SavedAccess, "restore_users", lambda *_: None)
+
+
+@mutation("create_branch back_up_on_schedule lose_everything", servers=1)
+def branches_stay_behind(patch: MonkeyPatch) -> None:
+    patch.setattr("rayft.actors.state_machine.replica.Replica._restore_branches", lambda *_: None)
+
+
+@mutation("back_up_on_schedule lose_everything", servers=1)
+def restore_omits_the_log(patch: MonkeyPatch) -> None:
+    patch.setattr(choosing, "latest_moment", lambda *_: None)
+
+
+@mutation(f"{_RESET} create_nodes restore_a_moment", servers=1)
+def verify_overlooks_a_reset(patch: MonkeyPatch) -> None:
+    patch.setattr(verification, "replay", lambda *_, **__: None)
+
+
+@mutation(
+    "back_up_on_schedule create_nodes create_nodes back_up_on_schedule "
+    "damage_archived_log restore_a_moment",
+    1,
+)
+def verify_overlooks_damage(patch: MonkeyPatch) -> None:
+    verify_overlooks_a_reset(patch)
+
+
+@mutation("keep_past create_nodes follow reset_database follow", servers=1)
+def standby_is_not_copied_anew(patch: MonkeyPatch) -> None:
+    patch.setattr(standby_cluster, "CopyOutdated", ())
+
+
+@mutation("follow hold_up_the_standby", servers=1)
+def standby_calls_itself_healthy(patch: MonkeyPatch) -> None:
+    patch.setattr(standby_cluster.StandbyCluster, "_publish", lambda *_: None)
+
+
+@mutation("back_up_on_schedule follow lose_everything follow", servers=1)
+def standby_follows_any_cluster(patch: MonkeyPatch) -> None:
+    patch.setattr(standby_cluster, "check_source", lambda *_: None)
 
 
 def failure_without(name: str) -> str:
