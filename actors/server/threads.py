@@ -38,6 +38,7 @@ from rayft.actors.raft.ready import (
 from rayft.actors.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.rpc.repair_messages import RepairNote
 from rayft.actors.server.adoption import Adoption
+from rayft.actors.server.backlog import Backlog
 from rayft.actors.server.worker import NewWorker, Task, Worker
 from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.actors.state_machine.witness import WitnessMachine
@@ -291,6 +292,7 @@ class MachineThread:
         self._pause = pause
         self._has_image = newest is not None and not snapshots.meta(newest).is_checkpoint
         self._applied_at = clock()
+        self._backlog = Backlog()
         self._long_seconds = 0.0  # of long writes, which are counted as work already
         self.is_short = False  # of memory: checkpoints come sooner, and do not pause
         self.saved_count = 0
@@ -310,11 +312,14 @@ class MachineThread:
     # ----------------------------------------------------------------- server.Machine
 
     def apply(self, entries: Sequence[Entry]) -> None:
-        task = partial(self._apply, entries)
-        if self.machine.may_put_off(entries):
-            self.worker.submit_later(task)
-        else:
-            self.worker.submit(task)
+        if not self.machine.may_put_off(entries):
+            self._backlog.close()
+            self.worker.submit(partial(self._apply, entries))
+            return
+        if (take := self._backlog.add(entries)) is not None:
+            self.worker.submit_later(lambda: self._apply(take()))
+        if not self.machine.may_put_off(()):  # a read has begun to wait just now
+            self.worker.submit(lambda: None)
 
     def _apply(self, entries: Sequence[Entry]) -> None:
         """Apply entries; singly while a snapshot waits for the end of a large transaction."""
@@ -339,6 +344,7 @@ class MachineThread:
         return wait
 
     def role_changed(self, state: SoftState) -> None:
+        self._backlog.close()
         self.worker.submit(lambda: self.machine.role_changed(state))
 
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
@@ -392,8 +398,10 @@ class MachineThread:
         )
         compaction.work_seconds += long_seconds - self._long_seconds
         self._long_seconds = long_seconds
+        is_idle = self._clock() - self._applied_at >= IDLE_SECONDS
+        compaction.is_in_burst &= not is_idle
         if compaction.incremental and not self._saving:
-            is_time = self.is_short or self._clock() - self._applied_at >= IDLE_SECONDS
+            is_time = self.is_short or is_idle
             # The files of a dropped database are freed by the next checkpoint.
             databases = self.machine.replica.databases
             is_due = (

@@ -2,8 +2,8 @@
 
 They have a thread of their own, but it is not woken for each. A thread that receives messages runs
 the tasks that its message has brought (``rpc/receiver_threads.py``), and tasks that nobody waits
-for gather. While there are such tasks, their own thread looks every ``PUT_OFF_SECONDS``, so none is
-put off for longer.
+for gather. While there are such tasks, their own thread looks every ``PUT_OFF_SECONDS``, or every
+``RECEIVER_SECONDS`` for those of a receiver, so none is put off for longer.
 """
 
 from __future__ import annotations
@@ -25,7 +25,8 @@ Task = Callable[[], None]
 
 # The most tasks between two calls of ``after_batch``, however many more arrive.
 BATCH_TASKS_MAX = 256
-PUT_OFF_SECONDS = 0.01
+PUT_OFF_SECONDS = 0.05
+RECEIVER_SECONDS = 0.01
 STOP_SECONDS_MAX = 10.0
 
 
@@ -75,8 +76,8 @@ class Worker:
         self._running.acquire()
         self._ended = False
         self._due = inf  # when ``after_batch`` wants to be called
-        self._put_off = False  # a task was deferred since the thread last checked
-        self._looks = False  # the thread will check the queue within PUT_OFF_SECONDS
+        self._put_off = inf  # how long the tasks may wait that came since the thread last checked
+        self._looks = inf  # the thread will check the queue within so many seconds
         self._sleeps_until = inf
         self._calls: queue.SimpleQueue[None] = queue.SimpleQueue()
         self._is_called = False
@@ -89,16 +90,19 @@ class Worker:
     def submit(self, task: Task) -> None:
         """Queue a task, to run as soon as those before it have."""
         if leave_to_receiver(self):
-            self.submit_later(task)
+            self._defer(task, RECEIVER_SECONDS)
         else:
             self._tasks.append(task)
             self.wake()
 
     def submit_later(self, task: Task) -> None:
         """Queue a task that may wait ``PUT_OFF_SECONDS``, or until an urgent one follows it."""
+        self._defer(task, PUT_OFF_SECONDS)
+
+    def _defer(self, task: Task, seconds: float) -> None:
         self._tasks.append(task)
-        self._put_off = True
-        if not self._looks:
+        self._put_off = min(self._put_off, seconds)
+        if self._looks > seconds:
             self.wake()
 
     def stop(self) -> None:
@@ -161,11 +165,11 @@ class Worker:
 
     def _sleep(self) -> None:
         # Whoever changes something from here on wakes it.
-        self._sleeps_until, self._looks = inf, False
+        self._sleeps_until, self._looks = inf, inf
         now, until = time.monotonic(), self._due
-        if self._put_off:
-            self._put_off, self._looks = False, True
-            until = min(until, now + PUT_OFF_SECONDS)
+        if (seconds := self._put_off) < inf:
+            self._put_off, self._looks = inf, seconds
+            until = min(until, now + seconds)
         self._sleeps_until = until
         try:
             self._calls.get(timeout=None if until == inf else max(until - now, 0.0))

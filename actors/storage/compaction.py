@@ -11,6 +11,10 @@ first: on a busy server they also wait for other threads, and at a start they do
 checkpoints take long, they come more rarely, so that they cost a tenth of that time at most. When
 writes have ended, or the server is to stop, one is due for far less.
 
+A few heavy entries take that time, too, and on the leader most of it is spent in finding what to
+write, which a replay need not do. So after its first checkpoint, a *burst* gets the next one only
+after ``BURST_ENTRIES`` entries, or ``BURST_SECONDS`` of them.
+
 A witness copies its snapshots from the leader. So that this takes no more of the network than the
 log does, it also waits until the log is as large as the last snapshot, within
 ``limits.WITNESS_LOG_BYTES_MAX``.
@@ -45,6 +49,7 @@ PHASE_PARTS = 8
 # A checkpoint is due after so many seconds of writes, or so many times the last one's cost.
 REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 30.0
 COST_TIMES = 10
+BURST_ENTRIES, BURST_SECONDS = 100, 15.0
 # When no entry has come for ``IDLE_SECONDS``, a checkpoint is due for this much time or log.
 IDLE_SECONDS = 2.0
 LEFT_SECONDS, LEFT_BYTES = 0.25, 2**20
@@ -83,6 +88,7 @@ class Compaction:
         self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
         self.incremental = False  # whether snapshots are this server's own checkpoints
         self.work_seconds = 0.0  # processor time of the writes since the last snapshot began
+        self.is_in_burst = False  # writes have not paused since their time made a checkpoint due
         self.cost_seconds = 0.0  # that the last checkpoint took, without its pauses
         self.unarchived = 0  # what followed this index was dropped before it was archived
 
@@ -113,6 +119,8 @@ class Compaction:
         if self.incremental:
             wanted = limits.LOG_REPLAYED_BYTES
             seconds = min(max(REPLAY_SECONDS, COST_TIMES * self.cost_seconds), REPLAY_SECONDS_MAX)
+            if self.is_in_burst and entries < BURST_ENTRIES:
+                seconds = max(seconds, BURST_SECONDS)
             if entries and self.work_seconds >= seconds:
                 return True
         return entries >= self._due or self._bytes >= min(
@@ -147,6 +155,7 @@ class Compaction:
 
     def begin(self) -> int:
         """Reset the counts, because a snapshot is being written. Returns the bytes of its log."""
+        self.is_in_burst |= self.work_seconds >= REPLAY_SECONDS
         size, self._bytes, self.work_seconds = self._bytes, 0, 0.0
         self._due = self._threshold
         return size

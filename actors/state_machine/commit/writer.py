@@ -203,12 +203,10 @@ class Writer:
         """For how many seconds the waiting writes are to wait for further ones; 0 for none.
 
         Among many reads, writes come one by one, and a batch for each would cost more than the
-        writes themselves. But nobody is to wait longer for a lock because of that.
+        writes themselves. Transactions that wait for a lock cannot join the batch.
         """
-        if self.waiting[0].database.locks.waiting:
-            return 0.0
-        writes, now = len(self.waiting), self._clock()
-        wanted = writes + limits.GROUP_COMMIT_SIBLINGS_MIN
+        writes, now, locks = len(self.waiting), self._clock(), self.waiting[0].database.locks
+        wanted = writes + locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
         since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
         if writes < limits.GROUP_COMMIT_WRITES and self._executor.transactions.have_begun(
             wanted, since

@@ -79,6 +79,19 @@ def test_a_checkpoint_is_due_when_the_log_would_take_long_to_apply() -> None:
     assert cluster.pass_time(compaction.IDLE_SECONDS + 0.2, lambda: is_up_to_date(server))
 
 
+def test_a_burst_of_heavy_writes_takes_few_checkpoints() -> None:
+    cluster = new_cluster(1)
+    server = slow_leader(cluster, "processor_seconds")
+    for _ in range(2):  # after a pause, the first one comes early again
+        taken = []
+        for number in range(1, 41):
+            cluster.write("CREATE ()")
+            taken += [number] * is_up_to_date(server)
+        assert taken in ([4, 29], [4, 30])
+        assert cluster.pass_time(compaction.IDLE_SECONDS + 0.2, lambda: is_up_to_date(server))
+        cluster.pass_time(0.5, lambda: False)
+
+
 def test_the_time_that_writes_wait_for_the_processor_makes_no_checkpoint_due() -> None:
     cluster = new_cluster(1)
     server = slow_leader(cluster, "now")

@@ -1,0 +1,75 @@
+"""What must not run twice does not, when its transaction meets another one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import rayft
+
+ADD = "MATCH (c:Counter) SET c.n = c.n + 1 RETURN c.n"
+
+
+@pytest.fixture
+def db(tmp_path: Path) -> Iterator[rayft.Database]:
+    calls = tmp_path / "calls.csv"
+    calls.write_text("x")
+
+    def ring() -> int:
+        with calls.open("a") as file:
+            return file.write("!")
+
+    with rayft.open(allow_user_functions=True, import_directory=tmp_path) as db:
+        db.register(ring, name="my.Ring")
+        db.query("CREATE (:Counter {n: 0})")
+        yield db
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "calls"),
+    [
+        ("RETURN my.ring()", ADD, 1),
+        ("CALL apoc.cypher.run('RETURN my.ring() AS x', {}) YIELD value RETURN 1", ADD, 1),
+        ("RETURN 1", ADD + ", my.ring()", 1),
+        ("LOAD CSV FROM 'file:///calls.csv' AS line RETURN line", ADD, 0),
+    ],
+)
+def test_such_a_transaction_does_not_move(
+    db: rayft.Database, tmp_path: Path, first: str, second: str, calls: int
+) -> None:
+    for _ in range(13):  # also as generated code
+        with pytest.raises(rayft.QueryError, match="must not run twice"), db.transaction() as tx:
+            list(tx.query(first))
+            db.query(ADD)
+            tx.query(second)
+    assert (tmp_path / "calls.csv").read_text().count("!") == 13 * calls
+
+
+def test_such_an_autocommit_write_goes_ahead_of_a_lock(db: rayft.Database, tmp_path: Path) -> None:
+    with db.transaction() as tx:
+        tx.query("MATCH (c:Counter) SET c.n = c.n + 10")
+        db.query(ADD + ", my.ring()")
+    assert (tmp_path / "calls.csv").read_text() == "x!"
+    assert [row[0] for row in db.query(ADD)] == [12]
+
+
+@pytest.mark.parametrize(
+    ("rows", "last", "error"), [(900, "0", ""), (900, "c.n", "other rows"), (11_000, "0", "large")]
+)
+def test_rows_that_travel_as_columns_are_compared(
+    db: rayft.Database, rows: int, last: str, error: str
+) -> None:
+    def work() -> None:
+        with db.transaction() as tx:
+            value = f"CASE i WHEN {rows} THEN {last} END"
+            list(tx.query(f"MATCH (c:Counter) UNWIND range(1, {rows}) AS i RETURN i, {value}"))
+            db.query(ADD)
+            assert [row[0] for row in tx.query(ADD)] == [2]
+
+    if not error:
+        work()
+        return
+    with pytest.raises(rayft.QueryError, match=error):
+        work()
