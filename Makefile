@@ -72,6 +72,7 @@ stored:
 	$(PYTHON) -m pytest -q -p tests.stored_roots tests/unit/graph/engine \
 	    -k 'not reads_have_merged and not only_written_chunks_are_counted_again'
 	$(PYTHON) -m tests.stored_roots
+	$(PYTHON) -m pytest -q -p tests.sparse_cells tests/unit/graph/engine
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=

@@ -7,7 +7,7 @@ identity. Only this module of the folder knows how a root keeps its arrays.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
-from itertools import compress, count, takewhile
+from itertools import chain, compress, count, takewhile
 from operator import ne
 from typing import Any
 
@@ -18,6 +18,7 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CellChunk, Chunked
 from rayft.graph.storage.cells.columns import STRING, Column, Heap
+from rayft.graph.storage.cells.portions import peeked
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, SparseChunk
 from rayft.graph.storage.cells.tables import CellTable, by_name
@@ -145,7 +146,7 @@ def _first_difference(first: Heap, second: Heap) -> int | None:
         start = one.first + one.count
     end = min(stop, start + _COMPARED_VALUES_MAX)
     numbers = np.arange(start, end)
-    same = map(_is_same, first.peek(numbers).tolist(), second.peek(numbers).tolist())
+    same = map(_is_same, *[chain.from_iterable(peeked(heap, numbers)) for heap in (first, second)])
     agreed = start + sum(takewhile(bool, same))
     return None if agreed >= stop else agreed
 

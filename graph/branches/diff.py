@@ -86,7 +86,7 @@ class Diff:
             if before.get(name) != after.get(name):
                 yield Change(before.get(name), after.get(name))
         for of_nodes, ids in ((True, self.nodes.ids()), (False, self._relationships(old, new))):
-            for page in pages(ids):
+            for page in _light_pages(ids, of_nodes, self.old, self.new):
                 sides = entities(old, page, of_nodes), entities(new, page, of_nodes)
                 for change in map(Change, *sides):
                     if old is self.old or _contents(change.before) != _contents(change.after):
@@ -156,6 +156,16 @@ def pages(ids: IntArray) -> Iterator[IntArray]:
     return (ids[start : start + CHUNK_ROWS] for start in range(0, len(ids), CHUNK_ROWS))
 
 
+def _light_pages(ids: IntArray, of_nodes: bool, *roots: Root) -> Iterator[IntArray]:
+    """The same as ``pages``, but pieces are shorter where entities have large values."""
+    while len(page := ids[:CHUNK_ROWS]):
+        for root in roots:
+            columns = root.node_columns if of_nodes else root.relationship_columns
+            page = columns.trimmed(page, None)[0]
+        yield page
+        ids = ids[len(page) :]
+
+
 def alive(root: Root, ids: IntArray, of_nodes: bool) -> BoolArray:
     """Which of the entities exist."""
     return root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
@@ -171,7 +181,7 @@ def same_property(
 ) -> BoolArray:
     """Which of the entities have the same value of a property in two roots."""
     found = [np.empty(0, dtype=np.bool_)]
-    for page in pages(ids):
+    for page in _light_pages(ids, of_nodes, one, other):
         check()
         found.append(same_values(*(values(root, page, key, of_nodes) for root in (one, other))))
     return np.concatenate(found)

@@ -246,9 +246,13 @@ def _column_bytes(vector: Vector) -> int:
     if vector.kind < Kind.STRING:
         return _CELL_BYTES * (rows if vector.valid is None else int(vector.valid.sum()))
     sample = vector.data[:: max(rows // _SAMPLE_ROWS, 1)].tolist()
-    size = _values_bytes(sample)
     if vector.kind is Kind.STRING and 2 * len(set(sample)) < len(sample):  # equal ones share
         size = sum([_CELL_BYTES + len(text) for text in sample if text is not None])
+    elif vector.kind is Kind.STRING and all(sample):
+        each = _CELL_BYTES + _HEAP_ENTRY_BYTES
+        size = each * len(sample) + 2 * sum(map(str.__sizeof__, sample))
+    else:
+        size = _values_bytes(sample)
     if not size and len(sample) < rows:
         return _values_bytes(vector.data[~vector.null_mask()].tolist())
     return size * rows // max(len(sample), 1)

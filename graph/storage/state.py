@@ -77,8 +77,8 @@ class RootState:
         self.projections = _NO_PROJECTIONS
         # Nodes that a transaction half-way has deleted before their relationships.
         self.dangling: tuple[int, ...] = ()
-        # A fork of this root, and the steps that were applied here since (``writes/apply.py``).
-        self.savepoint: tuple[RootState, list[Any]] | None = None
+        # A fork of this root, the steps applied here since, and their rows (``writes/apply.py``).
+        self.savepoint: tuple[RootState, list[Any], int] | None = None
 
     def fork(self) -> Self:
         """Return a copy-on-write copy of this root. Either may be changed from now on."""

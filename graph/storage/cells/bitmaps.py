@@ -80,11 +80,12 @@ class Bitmap(Chunked):
 
     def put(self, member: int, value: bool | None) -> bool:
         """Add an id, or remove it with None. Returns whether it was a member."""
-        was_member = member in self
-        if was_member != (value is not None):
-            self.put_cells(member, (not was_member,))
-            self.count += -1 if was_member else 1
-        return was_member
+        is_member = value is not None
+        if not is_member and member not in self:
+            return False
+        was_member = self.put_cells(member, (is_member,))
+        self.count += is_member - was_member
+        return was_member != 0
 
     def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
         """Add distinct ids, and return how many of them were members."""

@@ -175,7 +175,7 @@ def is_scattered(ids: IntArray, rows_max: int) -> bool:
 
 def _is_range(ids: IntArray) -> bool:
     """Whether the ids are consecutive and ascending."""
-    return ids.item(-1) - ids.item(0) == len(ids) - 1 and bool((ids[1:] > ids[:-1]).all())
+    return ids.item(-1) - ids.item(0) == len(ids) - 1 and not np.count_nonzero(ids[1:] <= ids[:-1])
 
 
 def _range_pieces(first: int, count: int) -> list[Piece]:
@@ -436,7 +436,7 @@ class _Flat:
 class Chunked:
     """A sparse array of tuples, copied on write by chunk.
 
-    ``layout`` gives dtype and empty value of each cell of the tuple.
+    ``layout`` gives dtype and zero value of each of the tuple's one to three cells.
     """
 
     __slots__ = (
@@ -479,7 +479,7 @@ class Chunked:
         """Return a chunk's arrays for writing in place, creating or copying them if need be."""
         chunk = self.chunks.get(number)
         if chunk is None:
-            arrays = tuple(np.full(CHUNK_IDS, fill, dtype) for dtype, fill in self.layout)
+            arrays = tuple([np.zeros(CHUNK_IDS, dtype) for dtype, _ in self.layout])
             chunk = self.chunks[number] = CellChunk(self.epoch, arrays)
             self._order = None
         elif chunk.epoch is not self.epoch or chunk.extent is not None:
@@ -493,8 +493,11 @@ class Chunked:
             self._flat.mark(number)
         return chunk.arrays
 
-    def put_cells(self, owner: int, cells: Cells) -> None:
-        """Write the cells of one id. A chunk whose first cells all become zero is dropped."""
+    def put_cells(self, owner: int, cells: Cells) -> int:
+        """Write the cells of one id, and return the first of those that it had.
+
+        A chunk whose first cells all become zero is dropped.
+        """
         number, offset = owner >> CHUNK_BITS, owner & CHUNK_MASK
         chunk = self.chunks.get(number)
         if chunk is not None and not chunk.is_read:
@@ -502,19 +505,25 @@ class Chunked:
         if chunk is None or len(chunk.edits) >= _EDITS_MAX:
             self.own(number)
             chunk = self.chunks[number]
+        edits, views = chunk.edits, chunk.views
+        old: int = edits[offset][0] if offset in edits else views[0][offset]
         if chunk.epoch is not self.epoch:
             chunk = self.chunks[number] = chunk.edited(self.epoch, offset, cells)
         else:
             chunk.digest = chunk.codes = chunk.counts = None
-            if chunk.edits:
-                chunk.edits[offset] = cells
+            if edits:
+                edits[offset] = cells
+            elif len(views) == 1:
+                (views[0][offset],) = cells
+            elif len(views) == 2:
+                views[0][offset], views[1][offset] = cells
             else:
-                for place, view in enumerate(chunk.views):
-                    view[offset] = cells[place]
+                views[0][offset], views[1][offset], views[2][offset] = cells
         if self._flat is not None:
             self._flat.mark(number)
         if not cells[0] and chunk.is_empty(offset):
             self.drop(number)
+        return old
 
     def drop(self, number: int) -> None:
         """Forget a chunk whose cells are all empty."""

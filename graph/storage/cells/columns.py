@@ -202,11 +202,10 @@ class Column(Chunked, TaggedCells):
 
     def put(self, owner: int, value: Any) -> bool:
         """Set one value, or remove it with None. Returns whether there was one before."""
-        old = self.tag(owner)
-        if value is None and old == NULL:
+        if value is None and self.tag(owner) == NULL:
             return False
         cells = self.cell_of(value)
-        self.put_cells(owner, cells)
+        old = self.put_cells(owner, cells)
         self._count_change(old, cells[0])
         return old != NULL
 

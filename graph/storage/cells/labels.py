@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 import numpy as np
 
 from rayft.graph.storage.cells.bitmaps import Bitmap
-from rayft.graph.storage.cells.chunked import CHUNK_BITS, Epoch
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, Epoch, Piece
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import NULL
@@ -47,9 +47,12 @@ class Labels(CellTable[Bitmap]):
     def __iter__(self) -> Iterator[Bitmap | SparseMembers]:
         return map(self.__getitem__, self.used())
 
-    def add(self, label: int, ids: IntArray) -> int:
+    def add(self, label: int, ids: IntArray, parts: list[Piece] | None = None) -> int:
         """Give distinct nodes a label, and return how many did not have it."""
-        return len(ids) - self.write(label, ids, Vector.constant(True, len(ids)))
+        chunks = self.arrays.get(label, _NO_MEMBERS).chunks
+        if parts is not None and len(parts) == 1 and parts[0].chunk in chunks:
+            return self.own_array(label).add(parts)
+        return len(ids) - self.write(label, ids, Vector.constant(True, len(ids)), parts)
 
     def of_one(self, node: int, texts: Sequence[str]) -> tuple[str, ...]:
         """The labels of one node in the order of the catalog, which has their ``texts``."""
@@ -70,6 +73,8 @@ class Labels(CellTable[Bitmap]):
         bits: IntArray = np.zeros(len(ids), dtype=np.int64)
         for label in dense:
             bits = 2 * bits + self.arrays[label].mask(ids)
+        if len(ids) and not np.count_nonzero(bits := bits - bits[0]):
+            return bits, [self.of_one(ids.item(0), texts)]
         _, first, numbers = np.unique(bits, return_index=True, return_inverse=True)
         return numbers, [self.of_one(node, texts) for node in ids[first].tolist()]
 

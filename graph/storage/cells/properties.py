@@ -132,7 +132,9 @@ class Properties(CellTable[Column]):
     def _of_columns(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
         result: list[dict[str, Any]] = [{} for _ in range(len(ids))]
         for keys, rows in self._dense_groups(ids):
-            some, maps = ids[rows], list(map(result.__getitem__, rows.tolist()))
+            some, maps = ids, result
+            if len(rows) < len(ids):
+                some, maps = ids[rows], list(map(result.__getitem__, rows.tolist()))
             for key in keys:
                 text, values = texts[key], self.arrays[key].vector(some).to_list()
                 for properties, value in zip(maps, values, strict=True):

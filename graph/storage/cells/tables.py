@@ -159,8 +159,8 @@ class CellTable(Generic[Dense]):
 
         Those are new chunks, and copies of stored ones. The name is None if it is new.
         """
-        if len(ids) <= _FEW_CELLS:
-            return 0
+        if len(ids) <= _FEW_CELLS or ids.item(-1) - ids.item(0) == len(ids) - 1:
+            return 0  # consecutive ids fill their chunks, now or with the next batch
         array = None if name is None else self.arrays.get(name)
         if array is None and len(ids) < DENSE_CELLS_MIN:
             return 0
@@ -218,15 +218,24 @@ class CellTable(Generic[Dense]):
             self._promote(owner >> CHUNK_BITS)
         return had
 
-    def write(self, name: int, ids: IntArray, values: Vector, *, fresh: bool = False) -> int:
+    def write(
+        self,
+        name: int,
+        ids: IntArray,
+        values: Vector,
+        parts: list[Piece] | None = None,
+        *,
+        fresh: bool = False,
+    ) -> int:
         """Set one name's cells of distinct ids to values that are not null.
 
-        Returns how many had a cell before. ``fresh`` promises that none had one.
+        Returns how many had a cell before. ``fresh`` promises that none had one. ``parts`` are the
+        ``pieces`` of the ids, if the caller has them.
         """
         array = self.arrays.get(name)
         if not len(ids) or (array is None and len(ids) <= _FEW_CELLS):
             return self._put_each(name, ids, values)
-        parts, sparse = pieces(ids), []
+        parts, sparse = parts or pieces(ids), []
         average = len(ids) // len(parts)
         for part in parts:
             if array is None or part.chunk not in array.chunks:

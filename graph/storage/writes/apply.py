@@ -19,7 +19,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.cells.chunked import pieces
+from rayft.graph.storage.cells.chunked import Piece, pieces
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.entity_changes import (
     LabelAdded,
@@ -62,8 +62,8 @@ from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply"]
 
-# So many changes of single entities may share one savepoint.
-_REDONE_STEPS_MAX = 256
+# Write sets with so many rows in all may share one savepoint.
+_REDONE_ROWS_MAX = 2_048
 
 
 def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
@@ -94,8 +94,10 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     elif changes is None or not surely_valid(root, changes, partial):
         validate(root, write_set, partial)
     steps = split.steps
-    is_small = changes is not None and len(steps) <= _REDONE_STEPS_MAX
-    saved, done = (is_small and root.savepoint) or (root.fork(), [])
+    rows = split.rows if changes is None else len(steps)
+    if (savepoint := root.savepoint) is None or savepoint[2] + rows > _REDONE_ROWS_MAX:
+        savepoint = root.fork(), [], 0
+    saved, done, done_rows = savepoint
     before = root.schema, root.dangling, root.next_node_id, root.next_relationship_id
     try:
         _apply_steps(root, steps, counters)
@@ -108,9 +110,9 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
         _redo(root, saved, done)
         root.schema, root.dangling, root.next_node_id, root.next_relationship_id = before
         raise
-    if is_small:
+    if rows <= _REDONE_ROWS_MAX:
         done += steps
-        root.savepoint = (saved, done) if len(done) < _REDONE_STEPS_MAX else None
+        root.savepoint = saved, done, done_rows + rows
     return counters
 
 
@@ -162,12 +164,13 @@ def _create_nodes(root: IndexReads, op: CreateNodes, counters: Counters) -> None
     root.next_node_id = max(root.next_node_id, int(ids.max()) + 1)
     counters.nodes_created += count
     counters.labels_added += count * len(op.labels)
-    root.own_alive().add(pieces(ids))
+    parts = pieces(ids)
+    root.own_alive().add(parts)
     for label in op.labels:
-        root.own_labels().add(root.label_names.ids[label], ids)
+        root.own_labels().add(root.label_names.ids[label], ids, parts)
     for key, vector in op.properties.items():
         columns, key_id = root.own_node_columns(), root.key_names.ids[key]
-        counters.properties_set += _write_column(columns, key_id, ids, vector, fresh=True)
+        counters.properties_set += _write_column(columns, key_id, ids, vector, parts)
     for index in indexes_on(root, op.labels):
         index_created(root, index, op)
 
@@ -185,15 +188,18 @@ def _set_node_property(root: IndexReads, op: SetNodeProperty, counters: Counters
 
 
 def _write_column(
-    columns: Properties, key: int, ids: IntArray, vector: Vector, *, fresh: bool = False
+    columns: Properties, key: int, ids: IntArray, vector: Vector, new: list[Piece] | None = None
 ) -> int:
-    """Set or remove distinct cells, and return the number of properties set or removed."""
-    removed = 0
+    """Set or remove distinct cells, and return the number of properties set or removed.
+
+    ``new`` has the ``pieces`` of the ids if the entities are being created.
+    """
+    removed, fresh = 0, new is not None
     if vector.valid is not None or not (vector.typed or all(vector.data.tolist())):
         null = vector.null_mask()
         removed = 0 if fresh else columns.clear(key, ids[null])
-        ids, vector = ids[~null], vector.take(~null)
-    columns.write(key, ids, vector, fresh=fresh)
+        ids, vector, new = ids[~null], vector.take(~null), None
+    columns.write(key, ids, vector, new, fresh=fresh)
     return removed + len(ids)
 
 
@@ -274,7 +280,7 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     root.own_topology().add(table, number, ids, op.sources, op.targets)
     for key, vector in op.properties.items():
         columns = root.own_relationship_columns()
-        counters.properties_set += _write_column(columns, key_ids[key], ids, vector, fresh=True)
+        counters.properties_set += _write_column(columns, key_ids[key], ids, vector, parts)
     for index in root.schema.by_type.get(op.type, ()):
         index_created(root, index, op)
 

@@ -97,8 +97,8 @@ def contents(root: Root) -> list[Any]:
 def test_an_error_at_each_read_of_a_block_changes_nothing(opened, text: str, earlier: int) -> None:
     def start() -> Root:
         root = opened()
-        for _ in range(earlier):  # so that the root has chunks that it writes in place
-            run(root, "CREATE (:Q {first: 0})")
+        for rows in (1, 50)[:earlier]:  # so that the root has chunks that it writes in place
+            run(root, f"UNWIND range(1, {rows}) AS i CREATE (:Q {{first: i}})")
         return root
 
     done, before = run(start(), text), contents(start())
