@@ -333,9 +333,11 @@ class Overlay:
 
     # writes; they raise what the methods of ``WriteSet`` raise
 
-    def create_node(self, labels: tuple[str, ...], properties: Mapping[str, Any]) -> int:
+    def create_node(
+        self, labels: tuple[str, ...], properties: Mapping[str, Any], merged: bool = False
+    ) -> int:
         node = self._allocator.nodes(1)
-        self.write_set.create_node(node, labels, properties)
+        self.write_set.create_node(node, labels, properties, merged)
         self._nodes.created[node] = None
         self._labels[node] = distinct = dict.fromkeys(labels, True)
         self._label_names = _with_names(self._label_names, labels)

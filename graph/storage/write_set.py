@@ -230,7 +230,7 @@ class WriteSet:
     """
 
     steps: list[Step] = field(default_factory=list)
-    # The steps in which MERGE has created relationships. Not in the log.
+    # The steps in which MERGE has created nodes or relationships. Not in the log.
     merged: list[Step] = field(default_factory=list, compare=False)
     # For the change log: what was there before (``change_capture.py``), and other settings.
     capture: bytes = b""
@@ -307,12 +307,16 @@ class WriteSet:
 
     # one entity
 
-    def create_node(self, id: int, labels: tuple[str, ...], properties: Mapping[str, Any]) -> None:
+    def create_node(
+        self, id: int, labels: tuple[str, ...], properties: Mapping[str, Any], merged: bool = False
+    ) -> None:
         for label in labels:
             _check_name(label)
         if len(labels) > 1:
             labels = tuple(dict.fromkeys(labels))
         self._add(NewNode(id, labels, checked_values(properties)))
+        if merged:
+            self.merged.append(self.steps[-1])
 
     def create_relationship(
         self,
@@ -446,10 +450,9 @@ class WriteSet:
         self.steps.append(operation)
 
     def note_merged(self) -> None:
-        """Mark all relationships that this write set creates as created by MERGE."""
-        self.merged = [
-            step for step in self.steps if isinstance(step, (CreateRelationships, NewRelationship))
-        ]
+        """Mark all that this write set creates as created by MERGE."""
+        creations = CreateNodes, CreateRelationships, NewNode, NewRelationship
+        self.merged = [step for step in self.steps if isinstance(step, creations)]
 
     def footprint(self) -> Footprint:
         nodes: list[IntArray] = []

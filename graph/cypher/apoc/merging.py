@@ -122,7 +122,7 @@ def _merge_node(
     found = kinds[place].find(identity)
     if not found:
         properties = {**identity, **(created or {})}
-        node = call.changes.create_node(names, properties)
+        node = call.changes.create_node(names, properties, merged=True)
         for kind in kinds.values():
             kind.add(names, properties, node.id)
         yield node
@@ -157,7 +157,9 @@ def _merge_relationship(
     _refuse_unequal(held, "a relationship")
     found = _between(call, source, type, held, target)
     if not found:
-        link = call.changes.create_relationship(source, type, target, {**held, **(created or {})})
+        link = call.changes.create_relationship(
+            source, type, target, {**held, **(created or {})}, merged=True
+        )
         yield link
     for id in found:
         if matched:

@@ -75,7 +75,7 @@ def _created(g: Generator, plan: p.Create | p.Merge, row: Row, maps: dict[str, s
     new: Row = {}
     for node in plan.nodes:
         labels = _names(g, node.labels, node.names, row)
-        code = f"graph.create_node({labels}, {maps[node.variable]})"
+        code = f"graph.create_node({labels}, {maps[node.variable]}, {isinstance(plan, p.Merge)})"
         new[node.variable] = Value(g.assign(code), Kind.NODE, nullable=False)
     for item in plan.relationships:
         ends = [g.entity({**row, **new}[name], Kind.NODE) for name in (item.source, item.target)]

@@ -62,22 +62,30 @@ class Changes:
         assert self._writer.allocator is not None, "only reads run without an allocator"
         return self._writer.allocator
 
-    def create_node(self, labels: Iterable[str], properties: Mapping[str, Any]) -> NodeRef:
+    def create_node(
+        self, labels: Iterable[str], properties: Mapping[str, Any], *, merged: bool = False
+    ) -> NodeRef:
         """Create a node, and return its reference. Null properties are left out."""
         id = self.allocator.nodes(1)
         held = {key: value for key, value in properties.items() if value is not None}
         key = ("node", tuple(dict.fromkeys(labels)), tuple(held))
-        self._add("create", key, (id, *held.values()))
+        self._add("merge" if merged else "create", key, (id, *held.values()))
         return NodeRef(id)
 
     def create_relationship(
-        self, source: NodeRef, type: str, target: NodeRef, properties: Mapping[str, Any]
+        self,
+        source: NodeRef,
+        type: str,
+        target: NodeRef,
+        properties: Mapping[str, Any],
+        *,
+        merged: bool = False,
     ) -> RelationshipRef:
         """Create a relationship, and return its reference. Null properties are left out."""
         id = self.allocator.relationships(1)
         held = {key: value for key, value in properties.items() if value is not None}
         key = ("relationship", type, tuple(held))
-        self._add("create", key, (id, source.id, target.id, *held.values()))
+        self._add("merge" if merged else "create", key, (id, source.id, target.id, *held.values()))
         return RelationshipRef(id)
 
     def set_property(self, entity: NodeRef | RelationshipRef, key: str, value: Any) -> None:
@@ -140,6 +148,8 @@ class Changes:
         # Nodes are there before relationships between them.
         for key in sorted(pending, key=lambda key: key[0] == "relationship"):
             _operation(step, key, list(zip(*pending[key], strict=True)))
+        if self._phase == "merge":
+            step.note_merged()
         self._writer.apply(step)
 
     def _add(self, phase: str, key: _Key, row: _Key) -> None:

@@ -2,7 +2,8 @@
 
 Two transactions that run side by side conflict if one of them could not have come second: both
 change a node or a relationship, one deletes a node to which the other attaches a relationship, or
-both MERGE a relationship at one place. New relationships of one node do not conflict.
+both MERGE a relationship at one place. New relationships of one node do not conflict, and nor
+does a MERGE to a node that CREATE has just made, which no other transaction could have found.
 
 Each of these acts is a key: its kind in the high bits, and an id in the low ones. Two write sets
 conflict if one has the ``opposite`` of a key of the other.
@@ -115,11 +116,15 @@ def _keys_of_changes(changes: Sequence[EntityChange], merged: Sequence[Any]) -> 
             keys.add(_NODE | change.id)
             if type(change) is NodeDeleted:
                 keys.add(_DELETED | change.id)
+    merged_nodes: set[int] = set()
     for change in merged:
+        if type(change) is NewNode:
+            merged_nodes.add(change.id)
+            continue
         old = [end for end in (change.source, change.target) if end not in new_nodes]
         if len(old) == 2:
             keys.add(_MERGED_BETWEEN | (min(old) * _MIXER ^ max(old)) & _ID_MASK)
-        elif old:
+        elif old and not merged_nodes.isdisjoint((change.source, change.target)):
             keys.add(_MERGED_AT | old[0])
     return keys
 
@@ -136,12 +141,19 @@ def _keys_of_columns(write_set: WriteSet) -> IntArray:
     return np.concatenate(parts)
 
 
+def _new_nodes(operations: Sequence[object]) -> IntArray:
+    new = [op.ids for op in operations if isinstance(op, CreateNodes)]
+    return distinct(np.concatenate(new)) if new else np.empty(0, dtype=np.int64)
+
+
 def _merged_keys(write_set: WriteSet) -> IntArray:
-    new = [op.ids for op in write_set.operations if isinstance(op, CreateNodes)]
-    created = distinct(np.concatenate(new)) if new else np.empty(0, dtype=np.int64)
+    merged = WriteSet(write_set.merged).operations
+    links = [op for op in merged if isinstance(op, CreateRelationships)]
+    if not links:
+        return np.empty(0, dtype=np.int64)
+    created, merged_nodes = _new_nodes(write_set.operations), _new_nodes(merged)
     keys: list[IntArray] = []
-    for op in WriteSet(write_set.merged).operations:
-        assert isinstance(op, CreateRelationships), "MERGE notes nothing else"
+    for op in links:
         sources, targets = op.sources, op.targets
         old_sources, old_targets = ~among(sources, created), ~among(targets, created)
         both = old_sources & old_targets
@@ -149,6 +161,6 @@ def _merged_keys(write_set: WriteSet) -> IntArray:
         high = np.maximum(sources[both], targets[both]).astype(np.uint64)
         pairs = (low * np.uint64(_MIXER) ^ high) & np.uint64(_ID_MASK)
         keys.append(_MERGED_BETWEEN | pairs.astype(np.int64))
-        keys.append(_MERGED_AT | sources[old_sources & ~both])
-        keys.append(_MERGED_AT | targets[old_targets & ~both])
+        keys.append(_MERGED_AT | sources[old_sources & among(targets, merged_nodes)])
+        keys.append(_MERGED_AT | targets[old_targets & among(sources, merged_nodes)])
     return distinct(np.concatenate(keys))

@@ -225,3 +225,26 @@ def test_a_transaction_too_large_to_record_waits_but_does_not_move(
     waiting = bench.send(large, add(1))
     bench.end(holder, ending)
     assert bench.answer(waiting) == answer
+
+
+@pytest.mark.parametrize("rows", [1, 40])
+@pytest.mark.parametrize(
+    ("link", "copies"),
+    [
+        ("MERGE (a)-[:R {i: i}]->(b)", 1),
+        ("MERGE (a)-[:R]->(:Leaf {i: i})", 1),
+        ("MERGE (c:Leaf {i: i}) MERGE (a)-[:R]->(c)", 1),
+        ("CALL apoc.merge.relationship(a, 'R', {i: i}, {}, b) YIELD rel", 1),
+        ("CREATE (c:Leaf) MERGE (a)-[:R]->(c)", 2),
+    ],
+)
+def test_merges_of_relationships_wait_if_they_could_find_each_other(
+    link: str, copies: int, rows: int
+) -> None:
+    query = f"MATCH (a:N {{id: 1}}), (b:N {{id: 2}}) UNWIND range(1, {rows}) AS i {link} RETURN 1"
+    for way in (policy.ALWAYS, policy.NEVER):
+        bench = Bench(way, serializable=False)
+        first, second = bench.open(query), bench.open("RETURN 1")
+        assert (bench.answer(bench.send(second, query)) == WAITS) == (copies == 1)
+        assert bench.end(first) == bench.end(second) == []
+        assert bench.do("RETURN COUNT { ()-->() }") == [[copies * rows]]

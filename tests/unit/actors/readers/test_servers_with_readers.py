@@ -127,6 +127,15 @@ def test_a_transaction_keeps_its_state_and_its_time_in_a_reader(read_only: bool)
     assert first[0][0] == 300
 
 
+@pytest.mark.parametrize(("read", "status"), [(COUNT, Status.DONE), (NUMBERS, Status.FAILED)])
+def test_a_transaction_moves_if_what_a_reader_has_told_it_holds(read: str, status: Status) -> None:
+    cluster, server = filled()
+    in_reader(cluster, server, read, kind=Begin)
+    identity, write = cluster._ids, "MATCH (n:N {text: 'needle 7'}) SET n.i = n.i + 1"
+    cluster.write(write)
+    assert cluster.answer(cluster.send(server, Run, write, transaction=identity)).status is status
+
+
 def test_a_transaction_sees_its_own_writes_and_commits_them() -> None:
     cluster, server = filled()
     assert in_reader(cluster, server, COUNT, kind=Begin) == [[300]]
