@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any
 from rayft.graph.cypher.analysis.remarks import notifications_of
 from rayft.graph.cypher.codegen import NEVER, Policy, run_piece
 from rayft.graph.cypher.explain import describe
-from rayft.graph.cypher.operators.base import ONE_ROW, Execution
+from rayft.graph.cypher.operators.base import ONE_ROW, Execution, by_bytes
 from rayft.graph.cypher.operators.parts import divisible_scan
 from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
 from rayft.graph.cypher.operators.statement_writer import StatementWriter
@@ -519,7 +519,8 @@ class _Cursor:
         self._fields = executable.fields
         # In pieces, so that the first rows can leave before the last of their chunk are values.
         self._rows = [MATERIALISED_ROWS]
-        self._chunks = _pieces(executable.operator.stream(execution), self._rows)
+        chunks = by_bytes(executable.operator.stream(execution), None, execution)
+        self._chunks = _pieces(chunks, self._rows)
         self.finished = False
 
     def __iter__(self) -> Iterator[Batch]:

@@ -35,6 +35,7 @@ __all__ = [
     "is_random_step",
     "is_row_wise",
     "is_write",
+    "keys_read",
     "meet",
     "parts",
     "read_by",
@@ -298,6 +299,12 @@ def _seen_by(node: p.Plan, plain: frozenset[str]) -> Marks:
             marks |= _seen_by(inner, plain)
         return marks
     return marks | NODES[type(node)].reads(node)
+
+
+def keys_read(node: p.Plan) -> tuple[str, ...] | None:
+    """The property keys that a node's own expressions read; None if they may read any."""
+    marks = _expressions_read(node, frozenset())
+    return None if ANY_KEY in marks else tuple(str(name) for kind, name in marks if kind == "key")
 
 
 def _expressions_read(node: p.Plan, plain: frozenset[str]) -> Marks:

@@ -48,6 +48,7 @@ SHARED = (
     "next_relationship_id",
     "projections",  # graph/gds decides who may use which
     "range_index",
+    "rows_that_fit",  # it only sizes chunks
     "schema",  # to find an index by its name; what lists indexes asks ``indexes()``
     "type_id",
     "type_name",

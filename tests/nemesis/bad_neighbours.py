@@ -28,6 +28,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from math import inf
 from pathlib import Path
+from random import Random
 from typing import Any
 
 import neo4j
@@ -277,14 +278,26 @@ class Neighbours:
         return "30,000 keys"
 
     def large_texts(self) -> str:
-        load = "UNWIND range($first, $first + 49) AS i CREATE (:Text {text: $pad + i})"
-        for first in range(0, 2_000, 50):  # with the driver's retries
-            self._driver.execute_query(load, first=first, pad="x" * 100_000)
-        for command, name in (("backup", "texts.backup"), ("export", "texts.jsonl")):
-            status, said = self.command(command, str(self._cluster.place.path / name))
+        """2,000 texts of 100 kB are backed up to a file, exported, restored and read."""
+        rng, folder = Random(0), self._cluster.place.path
+        create = "UNWIND $texts AS text CREATE (:Text {text: text})"
+        with self._driver.session() as session:
+            for _ in range(100):
+                texts = [rng.randbytes(50_000).hex() for _ in range(20)]
+                session.execute_write(
+                    lambda tx, texts: tx.run(create, texts=texts).consume(), texts
+                )
+        backup, export = folder / "texts.backup", folder / "texts.jsonl"
+        for words in (("backup", backup), ("export", export), ("restore", backup, "--replace")):
+            status, said = self.command(*map(str, words))
             assert status == 0, said
-        self.run("MATCH (n:Text) DELETE n")
-        return "2,000 texts of 100 kB, backed up and exported"
+        assert export.stat().st_size > 200_000_000
+        for rows in ("MATCH (n:Text)", "MATCH (t:Text) WITH collect(t) AS all UNWIND all AS n"):
+            for value in ("n", "properties(n)", "n {.text}"):
+                with self._driver.session() as session:
+                    found = session.run(f"{rows} RETURN {value}")
+                    assert sum(len(record[0]["text"]) for record in found) == 200_000_000
+        return self._whole_or_in_batches("MATCH (n:Text)", "n", "DELETE n")
 
     def bulk_create(self) -> str:
         self.run("CREATE CONSTRAINT FOR (p:Person) REQUIRE p.id IS UNIQUE")

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.effects import keys_read
 from rayft.graph.cypher.expressions.expressions import compile_equated, compile_expression
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ArgumentOperator, Operator
@@ -54,6 +55,8 @@ class Compiler:
             make = self.methods[type(plan)]
             operator, columns = make(self, plan, outer)
         operator.number = self.numbers.get(id(plan), -1)
+        if isinstance(plan, (p.Aggregation, p.Extend, p.Filter, p.Project)):
+            operator.keys_read = keys_read(plan)
         return operator, columns
 
     def inner(self, plan: p.Plan, columns: Columns, row: str) -> tuple[Operator, Columns]:

@@ -11,7 +11,13 @@ from dataclasses import dataclass
 
 from rayft.graph.cypher.expressions.basic import PropertyNode, VariableNode
 from rayft.graph.cypher.functions.aggregates import Aggregate, CountAggregate
-from rayft.graph.cypher.operators.base import ArgumentOperator, Execution, Operator, slices
+from rayft.graph.cypher.operators.base import (
+    ArgumentOperator,
+    Execution,
+    Operator,
+    by_bytes,
+    slices,
+)
 from rayft.graph.cypher.operators.rows import ProjectOperator
 from rayft.graph.cypher.operators.scans import NodeScanOperator
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -62,7 +68,7 @@ class AggregationOperator(Operator):
             _, count = grouper.assign([outer.columns[name] for name in carried], outer.length)
         states = [column.aggregate.create_in(execution) for column in self.aggregates]
         budget = execution.budget
-        for chunk in self.input.stream(execution.limited(0)):
+        for chunk in by_bytes(self.input.stream(execution.limited(0)), self.keys_read, execution):
             budget.check()
             lent, holdings = budget.lent_bytes, budget.holdings
             keys = [key.grouped(chunk, context) for _, key in self.keys]

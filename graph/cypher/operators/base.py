@@ -32,6 +32,7 @@ __all__ = [
     "ArgumentOperator",
     "Execution",
     "Operator",
+    "by_bytes",
     "concat_chunks",
     "concat_vectors",
     "entity_ids",
@@ -49,6 +50,8 @@ ONE_ROW = Chunk({}, 1)
 FEW_ROWS = 64
 # By how much each piece of work below a LIMIT is larger than the one before.
 _GROWTH = 4
+# A small statement does not pay for a look at the sizes of its values.
+_UNWEIGHED_ROWS = 32
 
 
 @dataclass(slots=True)
@@ -144,8 +147,9 @@ class Execution:
 class Operator:
     """Base of operators. ``number`` is the plan node's position, for PROFILE."""
 
-    __slots__ = ("number",)
+    __slots__ = ("keys_read", "number")
     number: int
+    keys_read: tuple[str, ...] | None  # of those that cut their input with ``by_bytes``
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         raise NotImplementedError
@@ -202,6 +206,30 @@ def _cut(chunks: Iterator[Chunk], sizes: Iterator[int]) -> Iterator[Chunk]:
         for page in pages(chunk.length, sizes):
             whole = page.start == 0 and page.stop >= chunk.length
             yield chunk if whole else chunk.slice(page.start, page.stop)
+
+
+def by_bytes(
+    chunks: Iterator[Chunk], keys: tuple[str, ...] | None, execution: Execution
+) -> Iterator[Chunk]:
+    """The same rows, in smaller chunks if their entities have large values for ``keys``, or any."""
+    return chunks if keys == () else _by_bytes(chunks, keys, execution)
+
+
+def _by_bytes(
+    chunks: Iterator[Chunk], keys: tuple[str, ...] | None, execution: Execution
+) -> Iterator[Chunk]:
+    for chunk in chunks:
+        while chunk.length > _UNWEIGHED_ROWS:
+            rows = chunk.length
+            for vector in chunk.columns.values():
+                if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
+                    ids, of_nodes = vector.data[:rows], vector.kind is Kind.NODE
+                    rows = execution.context.root.rows_that_fit(ids, keys, of_nodes=of_nodes)
+            if rows == chunk.length:
+                break
+            yield chunk.slice(0, rows)
+            chunk = chunk.slice(rows, chunk.length)
+        yield chunk
 
 
 def slices(chunk: Chunk, rows: int) -> Iterator[Chunk]:

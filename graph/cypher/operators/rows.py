@@ -11,6 +11,7 @@ from rayft.graph.cypher.operators.base import (
     FEW_ROWS,
     Execution,
     Operator,
+    by_bytes,
     entity_ids,
     growing,
     page_sizes,
@@ -50,7 +51,7 @@ class FilterOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context, predicate, budget = execution.context, self.predicate, execution.budget
-        for chunk in self.input.stream(execution):
+        for chunk in by_bytes(self.input.stream(execution), self.keys_read, execution):
             budget.check()
             lent = budget.lent_bytes
             mask = true_rows(predicate.evaluate(chunk, context))
@@ -77,7 +78,7 @@ class ExtendOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context, budget = execution.context, execution.budget
-        for chunk in self.input.stream(execution):
+        for chunk in by_bytes(self.input.stream(execution), self.keys_read, execution):
             budget.check()
             lent = budget.lent_bytes
             columns = {name: item.evaluate(chunk, context) for name, item in self.items}
@@ -97,7 +98,7 @@ class ProjectOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         context, items, budget = execution.context, self.items, execution.budget
-        for chunk in self.input.stream(execution):
+        for chunk in by_bytes(self.input.stream(execution), self.keys_read, execution):
             budget.check()
             lent = budget.lent_bytes
             columns = {name: item.evaluate(chunk, context) for name, item in items}

@@ -7,7 +7,7 @@ changes. ``bulk.py``, ``indexes.py`` and ``single.py`` say what each method mean
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Protocol, Self
 
 from neo4j.spatial import Point
@@ -113,6 +113,9 @@ class GraphReads(Protocol):
     def expand(self, ids: IntArray, direction: str, types: Types = None) -> Edges: ...
     def flat_adjacency(self, direction: str, types: Types = None) -> list[FlatLists] | None: ...
     def degree(self, ids: IntArray, direction: str, types: Types = None) -> IntArray: ...
+    def rows_that_fit(
+        self, ids: IntArray, keys: Iterable[str] | None, *, of_nodes: bool
+    ) -> int: ...
     def degree_max(self, direction: str, types: Types = None) -> int: ...
 
     # indexes and constraints

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from datetime import datetime
 from functools import cache
 from random import Random
@@ -15,7 +16,8 @@ from engine_support import Graph
 from neo4j.time import DateTime, Duration
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.cells import temporal_cells
+from rayft.graph.storage.cells import properties, temporal_cells
+from rayft.graph.storage.cells.stored_values import DECODED
 from rayft.graph.values import packed_lists
 from rayft.graph.values.semantics import is_temporal
 from rayft.graph.values.temporal import values
@@ -168,3 +170,33 @@ def test_embeddings_are_ranked_without_becoming_lists(call: str, stored: bool) -
         assert _graph(stored).column(text, q=query) == one_by_one
     with pytest.raises(GraphError, match=r"dimensions|equally long"):
         _graph(stored).run(text, q=[1.0])
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        "RETURN n",
+        "RETURN properties(r)",
+        "RETURN n.text",
+        "RETURN max(size(n.text))",
+        "WITH n WHERE n.text ENDS WITH '7' RETURN id(n)",
+        "RETURN id(n) ORDER BY size(r.text), id(n)",
+    ],
+)
+def test_large_values_behind_an_expansion_are_decoded_in_pieces(end: str) -> None:
+    graph = Graph("CREATE (:H)")
+    graph.run(
+        "CREATE (h:H) FOREACH (i IN range(1, 200) | "
+        "CREATE (h)-[:R {text: $t + i}]->({text: $t + i}))",
+        t="x" * 20_000,
+    )
+    text = f"MATCH (h:H) OPTIONAL MATCH (h)-[r]->(n) {end}"
+    expected, graph.root = graph.run(text), BlockStore().reopened(graph.root)
+    with patch.object(properties, "_PAGE_BYTES", 400_000), patch.object(DECODED, "bytes_max", 0):
+        assert graph.run(text) == expected
+        tracemalloc.start()
+        try:
+            assert sum(count for count, _ in graph.result(text).chunks()) == len(expected)
+            assert tracemalloc.get_traced_memory()[1] < 3_000_000  # all texts have 4,000,000
+        finally:
+            tracemalloc.stop()
