@@ -90,7 +90,7 @@ def _embedded(root: Path, arguments: tuple[int, bool, int | None], name: str | N
         cluster, pools = entry = _clusters[key]
         if cluster.arguments != arguments:
             shown = "port={}, allow_user_functions={}, readers={}".format(*cluster.arguments)
-            message = f"this program serves {root} already, with {shown}"
+            message = f"{root} is in use by this program already, with {shown}"
             remedy = "give the same arguments, or close its handles first"
             raise ConfigurationError("rayft.connect", "directory", message, remedy)
         pools.add(pool := ConnectionPool(HostPlace(cluster.name)))

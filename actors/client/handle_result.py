@@ -119,6 +119,8 @@ class Rows:
         ended: is called once: when all is received, when it fails, or when nobody wants the rest.
     """
 
+    done = True  # for the finalizer, if ``__init__`` was interrupted
+
     def __init__(
         self, connection: BoltConnection, count: int, qid: int, ended: Callable[[Rows], None]
     ) -> None:
@@ -129,9 +131,9 @@ class Rows:
         self._ended = ended
         self._kept: deque[bytes] = deque()
         self._received = 0  # rows
-        self.done = False
         self._incomplete = ""  # why the rest of the rows cannot be received
         self._ask_no_more(False)
+        self.done = False
 
     @property
     def answers(self) -> int:

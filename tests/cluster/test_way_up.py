@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+import sys
+
 import pytest
-from running import SERVERS, Cluster, eventually, new_place
+from running import SERVERS, START_SECONDS, Cluster, eventually, free_ports, new_place
 
 import rayft
 from rayft.actors.launch.options import parse, plan_launch
 
-pytestmark = [pytest.mark.cluster, pytest.mark.extended]
+pytestmark = pytest.mark.cluster
 
 
+@pytest.mark.extended
 def test_an_opened_directory_becomes_a_cluster_that_survives_its_leader() -> None:
     with new_place() as place:
         folder, file = place.path / "tables", place.path / "backup"
@@ -43,3 +46,60 @@ def test_an_opened_directory_becomes_a_cluster_that_survives_its_leader() -> Non
         with rayft.open(database="neo4j") as db:
             db.restore(file)
             assert db.backup(place.path / "copy").digest == later != digest
+
+
+@pytest.mark.slow
+def test_one_server_of_the_command_is_opened_and_grows_to_five() -> None:
+    with new_place() as place:
+        port = free_ports(5)
+
+        def life(*flags: str) -> tuple[int, int]:
+            command = place.run(f"--port={port}", *flags)
+            command.wait_for("^ready: ")
+            with rayft.connect(f"bolt://127.0.0.1:{port}") as db:
+                db.query("CREATE ()")
+                voters = [row for row in db.servers() if row["role"] in ("leader", "follower")]
+                nodes = db.query("MATCH (n) RETURN count(n)").single()[0]
+            assert command.stop() == 0, command.output
+            assert command.output.count(": Bolt on ") == len(voters)
+            return len(voters), nodes
+
+        assert life("--servers=1") == (1, 1)
+        with rayft.open(place.data) as db:
+            db.query("CREATE ()")
+        assert [life(), life("--servers=5"), life()] == [(1, 3), (5, 4), (5, 5)]
+        refused = place.run(f"--port={port}", "--servers=3")
+        assert refused.wait() == 2 and "has 5 servers" in refused.output
+
+
+BESIDE_RAY = """
+import sys, ray, rayft
+
+ray.init(address="local", num_cpus=1, object_store_memory=80 * 2**20, include_dashboard=False)
+count = ray.remote(lambda db: db.query("MATCH (n) RETURN count(n)").single()[0])
+with rayft.open("graph") as db:
+    db.query("CREATE ()")
+    try:
+        count.remote(db)
+    except rayft.NotReachable as error:
+        assert "db.serve()" in str(error)
+    else:
+        raise AssertionError("the handle was passed on")
+    db.serve()
+    assert ray.get(count.remote(db)) == 1
+ray.shutdown()
+
+with rayft.connect(directory="graph", port=int(sys.argv[1])) as first:
+    with rayft.connect(directory="./graph", port=int(sys.argv[1])) as second:
+        second.query("CREATE ()")
+    assert first.query("MATCH (n) RETURN count(n)").single()[0] == 2
+rayft.open("graph").close()
+"""
+
+
+@pytest.mark.slow
+def test_a_ray_task_and_a_second_connect() -> None:
+    with new_place() as place:
+        python = ["env", "RAY_USAGE_STATS_ENABLED=0", sys.executable]
+        program = place.run_program([*python, "-c", BESIDE_RAY, str(free_ports(3))])
+        assert program.wait(2 * START_SECONDS) == 0, program.output

@@ -43,6 +43,7 @@ WITH_SERVERS = {
     "idle",
     "load",
     "mapped_files",
+    "opened",
     "past",
     "readers",
     "retrieval",

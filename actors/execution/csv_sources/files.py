@@ -37,8 +37,6 @@ LINE_CHARS_MAX = 2 * FIELD_CHARS_MAX
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]+):")
 _ENDINGS = {b"\x1f\x8b\x08": ".gz", b"PK\3": ".zip"}
 
-csv.field_size_limit(FIELD_CHARS_MAX)
-
 
 class CsvFiles:
     """The files that LOAD CSV may read. ``folder`` is the import directory, or empty for none.
@@ -122,6 +120,8 @@ def _split(
             yield latest
 
     plain = _with_doubled_quotes(raw_lines(), form)
+    # The limit is that of the whole process, which may be a user's.
+    csv.field_size_limit(max(csv.field_size_limit(), FIELD_CHARS_MAX))
     reader = csv.reader(plain, delimiter=form.delimiter, quotechar=form.quote, strict=True)
     found, numbers, chars = list[list[str]](), list[int](), 0
     while True:

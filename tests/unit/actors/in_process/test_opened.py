@@ -7,6 +7,7 @@ import gc
 import json
 import os
 import pickle
+import re
 import shutil
 import socket
 import threading
@@ -242,3 +243,13 @@ def test_the_command_never_founds_a_second_cluster(
     plan = plan_launch(parse([f"--durability_directory={tmp_path}", *flags]))
     assert [member.server_id for member in plan.coordination.members] == founders
     assert [server.member.server_id for server in plan.servers if server.joins] == joining
+
+
+def test_the_guide_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    page = (Path(__file__).parents[4] / "docs" / "guides" / "in-process.md").read_text("utf-8")
+    monkeypatch.chdir(tmp_path)
+    printed: list[Any] = []
+    names = {"print": printed.append}
+    exec("".join(re.findall(r"^```python\n(.*?)^```$", page, re.DOTALL | re.MULTILINE)), names)
+    names["db"].close()
+    assert printed == [[{"name": "Ada"}], 2]
