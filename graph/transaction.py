@@ -38,11 +38,12 @@ from rayft.graph.in_transactions import BatchedStatement
 from rayft.graph.notifications import NO_DIMENSIONS, no_effect
 from rayft.graph.restricted.view import restricted, stored_root
 from rayft.graph.result import Batch, Result, VectorBatch
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.overlay import Overlay
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import VECTOR
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import Counters, WriteSet
+from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.references import materialise_column
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.vector import Chunk, Kind
@@ -590,7 +591,7 @@ def new_execution(
 def _materialised(
     chunk: Chunk,
     fields: tuple[str, ...],
-    root: Root | DeletedRelationships,
+    root: GraphReads | DeletedRelationships,
     check: Callable[[], None],
 ) -> Batch:
     columns = chunk.columns

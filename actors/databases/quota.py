@@ -16,9 +16,9 @@ from typing import Final
 from rayft.actors.databases.directory import DatabaseRecord
 from rayft.graph.branches.own_size import measured_bytes, shared_bytes
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.growth import growth_bytes
 
 __all__ = ["Quota"]
 

@@ -52,13 +52,13 @@ from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
-from rayft.graph.storage.compaction import adopt_pieces, compact, is_mostly_garbage
-from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.schema import IndexInfo
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored.roots import Lender
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.writes.compaction import adopt_pieces, compact, is_mostly_garbage
+from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph", "owner_of"]
 
@@ -374,7 +374,7 @@ class Database:
         return not self.record.is_branch or (self.base is not None and is_mostly_garbage(root))
 
     def compact(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
-        """Compact the head (``graph/storage/compaction.py``); return whether that freed memory."""
+        """Compact the head (``compaction.py``); return whether that freed memory."""
         if not compact(self.head, thorough=thorough, goes_on=goes_on):
             return False
         self.set_changed()

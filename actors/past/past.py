@@ -22,11 +22,11 @@ from rayft.actors.past.shelf import FIRST_NUMBER, Shelf
 from rayft.actors.storage.checkpoint import StoredGraph
 from rayft.actors.storage.roots import StoredRoot
 from rayft.graph.storage.cdc.change_log import ChangeLog
-from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Past", "Period", "database_of", "reset_root", "retained"]
 

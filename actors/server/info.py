@@ -24,8 +24,8 @@ from rayft.actors.storage.damage import DamageError
 from rayft.actors.storage.data_directory import DataDirectory
 from rayft.bolt.packer import Packer
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.growth import graph_bytes
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.growth import graph_bytes
 
 _PACKER = Packer()
 

@@ -33,9 +33,9 @@ from rayft.actors.storage.damage import DamageError
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells.stored_values import DECODED
-from rayft.graph.storage.growth import data_bytes
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.compaction import compact, takes_long
+from rayft.graph.storage.writes.growth import data_bytes
 
 __all__ = ["Reclaimer", "servers_on_host"]
 

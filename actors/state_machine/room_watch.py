@@ -40,8 +40,8 @@ from rayft.actors.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.actors.state_machine.replica import Replica
 from rayft.actors.statements.administration import MEMORY_NOTE
 from rayft.actors.statements.refused_writes import ADDING, ALL, LARGE
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.growth import growth_bytes
 
 __all__ = ["RoomWatch"]
 

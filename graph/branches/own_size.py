@@ -12,11 +12,11 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.graph.storage.cells.tagged_cells import TaggedCells
-from rayft.graph.storage.growth import counted_bytes
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.growth import counted_bytes
 from rayft.graph.storage.writes.index_upkeep import members_of
 
 __all__ = ["measured_bytes", "shared_bytes"]

@@ -1,9 +1,9 @@
 """The root: one state of the graph.
 
-    state.py           the pieces and how they are shared
-      reads.py         scans, properties, entities, topology
-        index/reads.py lookups in indexes
-          single/reads.py  one node or relationship at a time, for generated code
+    reading/state.py   the pieces and how they are shared
+      bulk.py          scans, properties, entities, topology
+        indexes.py     lookups in indexes
+          single.py    one node or relationship at a time, for generated code
             store.py   Root: fork and apply
     writes/            what ``Root.apply`` does
 

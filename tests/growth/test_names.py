@@ -21,12 +21,12 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.privileges import Restrictions, privileges
 from rayft.graph.storage.digest import quick_digest
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import write_snapshot
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored.roots import adopt
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.growth import growth_bytes
 from tests.block_store import BlockStore
 from tests.growth.steps import assert_alike, cost_of
 

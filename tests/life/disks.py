@@ -8,7 +8,7 @@ from little_cluster import Server
 
 from rayft.actors.execution.database import owner_of
 from rayft.actors.storage.block_files import Place, file_name
-from rayft.graph.storage.stored.blocks import block_name, blocks_of
+from rayft.graph.storage.base.blocks import block_name, blocks_of
 
 
 def places_of(server: Server, database: str, *, whole: bool = True) -> list[Place]:

@@ -58,7 +58,7 @@ from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.read_set import ReadSet
 from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.entity_changes import RelationshipDeleted
-from rayft.graph.storage.state import RootState as Pieces
+from rayft.graph.storage.reading.state import RootState as Pieces
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply

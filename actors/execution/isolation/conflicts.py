@@ -14,7 +14,7 @@ import numpy as np
 from rayft.actors import limits
 from rayft.actors.execution.isolation.key_set import as_array
 from rayft.graph.errors import ConflictError
-from rayft.graph.storage.distinct import among
+from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, opposite, opposites
 from rayft.graph.values.vector import IntArray
 

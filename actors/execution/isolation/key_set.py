@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import numpy as np
 
-from rayft.graph.storage.distinct import among, distinct
+from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.writes.conflict_keys import SET_KEYS_MAX, ConflictKeys, opposite, opposites
 from rayft.graph.values.vector import IntArray
 

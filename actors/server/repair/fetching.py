@@ -27,7 +27,7 @@ from rayft.actors.storage.catalog import Catalog
 from rayft.actors.storage.checkpoint import Checkpoint, Manifest
 from rayft.actors.storage.uploaded_blocks import UPLOAD
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.stored.blocks import Directory, block_name
+from rayft.graph.storage.base.blocks import Directory, block_name
 
 __all__ = ["Fetching", "PartialCopy"]
 

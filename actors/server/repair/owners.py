@@ -8,7 +8,7 @@ from functools import cache
 from rayft.actors.execution.database import owner_of
 from rayft.actors.storage.checkpoint import Checkpoint
 from rayft.graph.errors import CorruptionError
-from rayft.graph.storage.stored.blocks import Directory
+from rayft.graph.storage.base.blocks import Directory
 
 __all__ = ["owners_of"]
 

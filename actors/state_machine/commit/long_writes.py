@@ -9,7 +9,7 @@ fork of the head:
     running     other writes go on, unless they would disturb its read set (``graph/read_set.py``);
                 those are *held* until it has ended
     finished    its fork catches up with the other writes, and becomes the head
-                (``graph/storage/writes/branch.py``)
+                (``graph/storage/branch.py``)
 
 Nothing that it has read has changed by then, so it is serializable at its place in the log.
 
@@ -36,11 +36,11 @@ from rayft.graph.engine import Result, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.gds.writing import is_blind, without_deleted_nodes
 from rayft.graph.read_set import ReadSet, read_set_of
-from rayft.graph.storage.compaction import compact
+from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
-from rayft.graph.storage.writes.branch import Branch
+from rayft.graph.storage.writes.compaction import compact
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
 
 __all__ = ["Attempt", "LongWrite", "LongWrites"]

@@ -16,9 +16,9 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.runtime.evaluation import Context, counted
-from rayft.graph.cypher.runtime.references import NodeRef, PathRef, RelationshipRef, tighten
 from rayft.graph.values import Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["FAMILY"]

@@ -14,8 +14,8 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.growth import copied_bytes
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.growth import copied_bytes
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 

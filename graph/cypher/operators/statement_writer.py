@@ -26,7 +26,6 @@ from rayft.graph.errors import (
 )
 from rayft.graph.limits import WRITE_SET_BYTES_MAX
 from rayft.graph.restricted.view import stored_root
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import (
@@ -37,6 +36,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
+from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 

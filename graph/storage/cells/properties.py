@@ -10,6 +10,9 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, Chunked, Epoch, pieces
+from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.cells.portions import sizes_of
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.tables import CellTable, by_row, texts_of
@@ -21,10 +24,7 @@ from rayft.graph.storage.cells.tagged_cells import (
     TAG_OF_TYPE,
     TaggedCells,
 )
-from rayft.graph.storage.chunked import CHUNK_BITS, Chunked, Epoch, pieces
-from rayft.graph.storage.columns import Column
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.value_codes import Coded
+from rayft.graph.storage.cells.value_codes import Coded
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["Properties", "SparseColumn"]

@@ -15,6 +15,9 @@ from typing import NamedTuple
 
 import numpy as np
 
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_MASK, Epoch, pieces
 from rayft.graph.storage.cells.sparse_chunks import (
     NO_CELL,
     NO_ROWS,
@@ -24,9 +27,6 @@ from rayft.graph.storage.cells.sparse_chunks import (
     SparseChunk,
 )
 from rayft.graph.storage.cells.tagged_cells import NULL, OBJECT, STRING, TAGS, TagArray, TaggedCells
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_MASK, Epoch, pieces
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.spare_memory import SPARE_MEMORY
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["PAGE_NAMES", "CellList", "SparseCells"]

@@ -18,9 +18,9 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.limits import CATALOG_NAMES_MAX
+from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.cells.chunked import CHUNK_IDS, Epoch
 from rayft.graph.storage.cells.tagged_cells import NULL, TAGS, TagArray
-from rayft.graph.storage.chunked import CHUNK_IDS, Epoch
-from rayft.graph.storage.stored.blocks import Block, Extent, Source
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["CELL_BYTES", "NO_CELL", "NO_ROWS", "Cell", "CellArrays", "Rows", "SparseChunk"]

@@ -18,14 +18,21 @@ from typing import Any, Generic, Self, TypeVar
 
 import numpy as np
 
-from rayft.graph.storage.bitmaps import Bitmap, scan_chunks
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.forked_dict import forked
+from rayft.graph.storage.cells.bitmaps import Bitmap, scan_chunks
+from rayft.graph.storage.cells.chunked import (
+    CHUNK_BITS,
+    CHUNK_IDS,
+    CHUNK_MASK,
+    Epoch,
+    Piece,
+    pieces,
+)
+from rayft.graph.storage.cells.columns import Column
 from rayft.graph.storage.cells.sparse_cells import SparseCells
 from rayft.graph.storage.cells.sparse_chunks import CELL_BYTES, CellArrays
 from rayft.graph.storage.cells.tagged_cells import encode_vector
-from rayft.graph.storage.chunked import CHUNK_BITS, CHUNK_IDS, CHUNK_MASK, Epoch, Piece, pieces
-from rayft.graph.storage.columns import Column
-from rayft.graph.storage.distinct import distinct
-from rayft.graph.storage.layered import forked
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["DENSE_CELLS_MIN", "MANY_NAMES", "CellTable", "by_name", "by_row", "texts_of"]

@@ -15,7 +15,7 @@ from typing import Any
 from rayft.graph.storage.base.blocks import Directory, Listing, Sink, Steps
 from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.tables import CellTable
-from rayft.graph.storage.state import RootState
+from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.stored.cells import open_array, open_entities, write_array
 
 __all__ = ["open_arrays", "write_arrays"]

@@ -16,7 +16,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import Edges, FlatLists, Selection
 from rayft.graph.storage.cells.tables import by_name
 from rayft.graph.storage.cells.value_codes import Coded
-from rayft.graph.storage.state import RootState
+from rayft.graph.storage.reading.state import RootState
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import relationship_element_id
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector

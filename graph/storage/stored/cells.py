@@ -30,7 +30,7 @@ from rayft.graph.storage.cells.sparse_cells import PAGE_NAMES, SparseCells
 from rayft.graph.storage.cells.sparse_chunks import NO_ROWS, CellArrays, Rows, SparseChunk
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import OBJECT, STRING, TAGS, TaggedCells
-from rayft.graph.storage.state import RootState
+from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.stored.chunks import adopt_chunks, open_chunks, write_chunks
 from rayft.graph.storage.stored.heaps import adopt_heap, open_heap, write_heap
 from rayft.graph.storage.stored.parts import Blocks, StoredPart, Unopened, open_parts, write_parts

@@ -30,8 +30,8 @@ from rayft.graph.storage.entity_changes import (
 )
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
-from rayft.graph.storage.state import RootState
 from rayft.graph.storage.write_set import (
     AddLabel,
     Counters,

@@ -19,7 +19,7 @@ from rayft.graph.storage.cells.chunked import Chunked
 from rayft.graph.storage.cells.columns import OBJECT, STRING, Column
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import TaggedCells
-from rayft.graph.storage.state import RootState
+from rayft.graph.storage.reading.state import RootState
 
 __all__ = ["adopt_pieces", "compact", "is_mostly_garbage", "takes_long"]
 

@@ -19,12 +19,8 @@ from typing import Any, TypeVar
 
 import numpy as np
 
-from rayft.graph.storage.constraints import unique_indexes
-from rayft.graph.storage.distinct import among, distinct
-from rayft.graph.storage.index.ranges import complete_keys
-from rayft.graph.storage.index.reads import IndexReads
-from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
-from rayft.graph.storage.writes.entity_changes import (
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.storage.entity_changes import (
     EntityChange,
     NewNode,
     NewRelationship,
@@ -32,6 +28,10 @@ from rayft.graph.storage.writes.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
+from rayft.graph.storage.index.ranges import complete_keys
+from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.writes.constraints import unique_indexes
 from rayft.graph.storage.writes.entity_checks import claimed_keys
 from rayft.graph.storage.writes.outcome import outcome
 from rayft.graph.values.vector import IntArray

@@ -18,8 +18,8 @@ from rayft.graph.storage.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
+from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
-from rayft.graph.storage.state import RootState
 from rayft.graph.storage.write_set import (
     Counters,
     DeleteNodes,

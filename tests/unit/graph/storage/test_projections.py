@@ -6,13 +6,13 @@ from rayft.graph.errors import ConflictError, CorruptionError
 from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.cdc.change_log import FULL, ChangeLog
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.projections import Action, CatalogChange
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
+from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.vector import Vector
 
 

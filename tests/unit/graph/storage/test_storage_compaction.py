@@ -15,10 +15,10 @@ from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.entity_changes import NewNode, NodeValue
-from rayft.graph.storage.growth import copied_bytes, growth_bytes
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.compaction import adopt_pieces, compact
+from rayft.graph.storage.writes.growth import copied_bytes, growth_bytes
 
 ENGINE = Engine()
 MIB = 2**20

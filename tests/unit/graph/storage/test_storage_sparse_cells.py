@@ -16,14 +16,14 @@ from neo4j.time import Date
 from rayft.graph.branches.diff import diff
 from rayft.graph.storage.cells.page_table import CellPages
 from rayft.graph.storage.cells.tables import CellTable
-from rayft.graph.storage.compaction import adopt_pieces, compact
 from rayft.graph.storage.digest import digest, quick_digest
-from rayft.graph.storage.growth import growth_bytes
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.roots import LEGACY_VERSION, adopt
 from rayft.graph.storage.write_set import Counters, WriteSet
 from rayft.graph.storage.writes import many_keys
+from rayft.graph.storage.writes.compaction import adopt_pieces, compact
+from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
 from tests.sparse_cells import prefer_sparse_cells

@@ -11,17 +11,17 @@ from collections.abc import MutableMapping
 from typing import Any, Self
 
 from rayft.graph.storage.adjacency import Topology
-from rayft.graph.storage.bitmaps import Bitmap
-from rayft.graph.storage.catalog import Names
+from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.base.forked_dict import forked
 from rayft.graph.storage.cdc.change_log import ChangeLog
+from rayft.graph.storage.cells.bitmaps import Bitmap
+from rayft.graph.storage.cells.chunked import Epoch
 from rayft.graph.storage.cells.labels import Labels
 from rayft.graph.storage.cells.properties import Properties
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.cells.tables import MANY_NAMES
-from rayft.graph.storage.chunked import Epoch
 from rayft.graph.storage.index.sorted_entries import SortedEntries
-from rayft.graph.storage.layered import forked
 from rayft.graph.storage.projections import Catalog
-from rayft.graph.storage.relationships import RelationshipTable
 from rayft.graph.storage.schema import Schema
 
 __all__ = ["RootState"]

@@ -11,12 +11,20 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from rayft.graph.storage.cells.chunked import CHUNK_IDS, pieces
+from rayft.graph.storage.cells.columns import OBJECT, STRING
 from rayft.graph.storage.cells.tables import CellTable
-from rayft.graph.storage.chunked import CHUNK_IDS, pieces
-from rayft.graph.storage.columns import OBJECT, STRING
+from rayft.graph.storage.entity_changes import (
+    LabelAdded,
+    NewNode,
+    NewRelationship,
+    NodeValue,
+    RelationshipValue,
+)
 from rayft.graph.storage.index.entries import Index
-from rayft.graph.storage.index.reads import IndexReads
 from rayft.graph.storage.index.words import FulltextIndex
+from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import (
     EXISTS,
     FULLTEXT,
@@ -29,7 +37,6 @@ from rayft.graph.storage.schema import (
     ConstraintSpec,
     IndexSpec,
 )
-from rayft.graph.storage.state import RootState
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateConstraint,
@@ -41,13 +48,6 @@ from rayft.graph.storage.write_set import (
     Step,
     WriteSet,
     names_in,
-)
-from rayft.graph.storage.writes.entity_changes import (
-    LabelAdded,
-    NewNode,
-    NewRelationship,
-    NodeValue,
-    RelationshipValue,
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
