@@ -22,6 +22,10 @@ from rayft.bolt import status as codes
 __all__ = ["SavedAccess"]
 
 
+class _OlderServer(BackupRefused):
+    """A server does not know the step ACCESS."""
+
+
 class SavedAccess:
     """The users and roles of one backup. Raises ``BackupRefused``, and what ``run`` raises."""
 
@@ -44,14 +48,9 @@ class SavedAccess:
         denials = denials_on(self._saved, [record])
         try:
             report = self._send(denials, {record: name})
-        except Exception as error:
-            if getattr(error, "code", "") != codes.STATEMENT_SYNTAX_ERROR:
-                raise
+        except _OlderServer:
             if denials.roles or any(user.privileges for user in denials):
-                raise BackupRefused(
-                    f"a server of this cluster runs an older version, which cannot restore the "
-                    f"denials on {record.name}. Upgrade it"
-                ) from None
+                raise
             report = AccessReport()
         if report.denied:
             self.has_changed = True
@@ -103,7 +102,16 @@ class SavedAccess:
         request = AccessRequest(self._cluster_id, saved, tuple(targets.items()), with_users)
         for _ in range(2):  # a new leader can only say that it was done, and it may be repeated
             values = {"access": json.encode(request)}
-            ((result,),) = self._run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)
+            try:
+                ((result,),) = self._run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)
+            except Exception as error:  # of the handle or the driver, which a command may wrap
+                found = (getattr(one, "code", "") for one in (error, error.__cause__))
+                if codes.STATEMENT_SYNTAX_ERROR not in found:
+                    raise
+                raise _OlderServer(
+                    "a server of this cluster runs an older version, which cannot restore the "
+                    "backup's denials or users. Upgrade it"
+                ) from None
             if result != "done":
                 return json.decode(result, type=AccessReport)
         raise BackupRefused("the cluster's leader changes again and again")

@@ -600,7 +600,7 @@ def _refusals(address: str, *, ends: bool = False) -> Iterator[None]:
     except Neo4jError as error:
         if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
             raise Unknown(f"{error.message}") from None
-        raise Failed(f"{error.message}") from None
+        raise Failed(f"{error.message}") from error
     except DriverError as error:
         lost = f"the connection to {address} was lost ({error})."
         if ends:

@@ -148,7 +148,7 @@ def verify_overlooks_a_reset(patch: MonkeyPatch) -> None:
 
 @mutation(
     "back_up_on_schedule create_nodes create_nodes back_up_on_schedule "
-    "damage_archived_log restore_a_moment",
+    "create_nodes damage_archived_log restore_a_moment",
     1,
 )
 def verify_overlooks_damage(patch: MonkeyPatch) -> None:
