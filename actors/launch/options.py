@@ -435,9 +435,9 @@ def parse(argv: Sequence[str] | None = None) -> Options:
         _end(error)
 
 
-def read_options(arguments: list[str]) -> Options:
+def read_options(arguments: Sequence[str]) -> Options:
     """Do what ``parse`` does for a program: a wrong value raises ``ConfigurationError``."""
-    with _command.make_context(program_name(), arguments) as context:
+    with _command.make_context(program_name(), list(arguments)) as context:  # it empties the list
         options = _command.invoke(context)
     assert isinstance(options, Options)
     return options

@@ -115,6 +115,18 @@ def test_errors_of_connect_name_arguments(tmp_path: Path, arguments: dict[str, i
     assert " --" not in str(caught.value)
 
 
+def test_connect_gives_its_arguments_to_the_servers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def start(command: list[str], **_: Any) -> None:
+        raise ChildProcessError(" ".join(command))
+
+    monkeypatch.setattr("rayft.actors.launch.embedded._check_free", lambda plan: None)
+    monkeypatch.setattr("subprocess.Popen", start)
+    with pytest.raises(ChildProcessError, match=f"{tmp_path.name} --port=7700"):
+        rayft.connect(directory=tmp_path, port=7700)
+
+
 def test_a_failed_disk_closes_the_database(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def fail(*_: Any, **__: Any) -> None:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
