@@ -128,7 +128,7 @@ def open(
 
     Args:
         directory: where the data is; it is created if it is missing. By default the database is
-            temporary, and is removed when it is closed.
+            temporary: it is removed when it is closed, and so its writes are not synced.
         database: as for ``connect``.
         import_directory: where LOAD CSV finds files. By default it reads none.
         allow_user_functions: whether ``register`` works, and functions that are stored in the

@@ -147,7 +147,9 @@ class InProcessDatabase:
             cleanup.callback(shutil.rmtree, self.root, ignore_errors=True)
         path = self.root / f"server_{SERVER_ID}"
         _check_root(self.root, path)
-        self._directory = directory = DataDirectory.open(path, SERVER_ID)
+        self._directory = directory = DataDirectory.open(
+            path, SERVER_ID, durable=not self.temporary
+        )
         cleanup.callback(self._unlock, directory)
         if not DataDirectory.began_alone(path):
             directory.begin_alone()

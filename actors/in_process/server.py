@@ -103,6 +103,7 @@ class InProcessServer:
             assembly.wal.close()
             raise belongs_to_cluster(directory.path.parent)
         assembly.administrator.refusal = _NO_OTHER_SERVERS
+        assembly.machine_thread.may_have_followers = False
         self._timer = timer = Timer(self.tick)
         self._loop = ServerLoop(lambda: timer.arm(assembly.advance()), inbox.is_empty, fail, ended)
         inbox.posted = self._loop.posted

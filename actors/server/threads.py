@@ -296,6 +296,7 @@ class MachineThread:
         self._long_seconds = 0.0  # of long writes, which are counted as work already
         self.is_short = False  # of memory: checkpoints come sooner, and do not pause
         self.saved_count = 0
+        self.may_have_followers = True  # so the log keeps some entries behind a snapshot
         self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
         self._paused_seconds = 0.0  # in the snapshot that is being written
         self._freed_bytes = 0  # by that snapshot, at least
@@ -547,7 +548,7 @@ class MachineThread:
             meta.index,
             self._snapshots.lent(),
             archived,
-            frees_space=self._snapshots.blocks.frees_space,
+            frees_space=self._snapshots.blocks.frees_space or not self.may_have_followers,
         )
         if self._compaction.unarchived != archiving.lost:
             archiving.lost = self._compaction.unarchived

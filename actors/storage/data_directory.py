@@ -87,9 +87,9 @@ class Identity:
 class DataDirectory:
     """A locked data directory; use ``DataDirectory.open``."""
 
-    def __init__(self, path: Path, lock: int, identity: Identity) -> None:
+    def __init__(self, path: Path, lock: int, identity: Identity, durable: bool = True) -> None:
         self.path = path
-        self.disk = FileDisk(path)
+        self.disk = FileDisk(path, durable=durable)
         self._lock = lock
         self._writing = threading.Lock()  # the state machine and the server loop both write
         self.identity = identity
@@ -135,7 +135,7 @@ class DataDirectory:
         self.disk.replace(_BEGAN_ALONE, b"Other servers can only join this one.\n")
 
     @staticmethod
-    def open(path: Path, server_id: int) -> DataDirectory:
+    def open(path: Path, server_id: int, *, durable: bool = True) -> DataDirectory:
         """Lock the directory, check whose it is, and count a new incarnation.
 
         Raises:
@@ -163,7 +163,7 @@ class DataDirectory:
                 incarnation=before.incarnation + 1,
                 directory=before.directory or secrets.token_hex(DIRECTORY_DIGITS // 2),
             )
-            directory = DataDirectory(path, lock, identity)
+            directory = DataDirectory(path, lock, identity, durable)
             directory._write()
             directory.disk.replace(_PID, f"{os.getpid()}\n".encode())
         except BaseException:

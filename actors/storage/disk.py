@@ -133,7 +133,8 @@ class Disk(Protocol):
 
 
 class _File:
-    def __init__(self, descriptor: int, size: int) -> None:
+    def __init__(self, descriptor: int, size: int, durable: bool) -> None:
+        self._durable = durable
         self._descriptor = descriptor
         self._size = size
 
@@ -148,7 +149,8 @@ class _File:
 
     def sync(self) -> None:
         try:
-            sync(self._descriptor, content_only=True)
+            if self._durable:
+                sync(self._descriptor, content_only=True)
         except OSError as error:
             raise DiskFailure(f"sync failed: {error}") from error
 
@@ -195,9 +197,13 @@ class _Mapping:
 
 
 class FileDisk:
-    """``Disk`` over a real directory, which must exist."""
+    """``Disk`` over a real directory, which must exist.
 
-    def __init__(self, root: Path) -> None:
+    One that is not ``durable`` skips syncs, for data that nobody opens again.
+    """
+
+    def __init__(self, root: Path, *, durable: bool = True) -> None:
+        self._durable = durable
         self.root = root
 
     def _path(self, path: str) -> Path:
@@ -238,7 +244,7 @@ class FileDisk:
             raise DiskFailure(f"cannot open {target}: {error}") from error
         if created:
             self._sync_directory(target.parent)
-        return _File(descriptor, os.fstat(descriptor).st_size)
+        return _File(descriptor, os.fstat(descriptor).st_size, self._durable)
 
     def truncate(self, path: str, size: int) -> None:
         try:
@@ -284,8 +290,9 @@ class FileDisk:
             raise DiskFailure(f"cannot look at the disk of {self.root}: {error}") from error
         return found.f_bavail * found.f_frsize
 
-    @staticmethod
-    def _sync_directory(directory: Path) -> None:
+    def _sync_directory(self, directory: Path) -> None:
+        if not self._durable:
+            return
         try:
             sync_directory(directory)
         except OSError as error:

@@ -32,7 +32,7 @@ from rayft.actors.transfer.unfinished import forget_all, undo_all
 __all__ = ["import_files"]
 
 _OPTIONS: Final = asdict(Options())
-_DEFAULTS: Final = _OPTIONS | {
+_DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
     "nodes": (),
     "relationships": (),
     "mapping": "",

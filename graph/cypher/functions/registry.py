@@ -11,6 +11,7 @@ from dataclasses import replace
 from functools import cache
 
 from rayft.graph.cypher.apoc.aggregation import AGGREGATION
+from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.functions import (
     aggregates,
     entities,
@@ -74,7 +75,7 @@ coalesce(input :: ANY) :: ANY
 }
 
 
-def _families(libraries: bool) -> tuple[Family, ...]:
+def _families(libraries: bool) -> tuple[Family | Namespace, ...]:
     own = tuple(module.FAMILY for module in _MODULES)
     if not libraries:
         return own
