@@ -16,6 +16,7 @@ from pytest import MonkeyPatch
 from rayft.actors.backup import choosing, retention, verification
 from rayft.actors.backup.access import SavedAccess
 from rayft.actors.backup.standby import cluster as standby_cluster
+from rayft.actors.databases import quota
 from rayft.actors.execution.database import Databases
 from rayft.actors.server.assembly import Assembly
 from rayft.actors.server.repair import erasure
@@ -168,6 +169,15 @@ def standby_calls_itself_healthy(patch: MonkeyPatch) -> None:
 @mutation("back_up_on_schedule follow lose_everything follow", servers=1)
 def standby_follows_any_cluster(patch: MonkeyPatch) -> None:
     patch.setattr(standby_cluster, "check_source", lambda *_: None)
+
+
+@mutation("set_quota churn_under_quota", servers=1)
+def captured_changes_count_towards_the_quota(patch: MonkeyPatch) -> None:
+    def with_changes(size: Callable[[Any], int]) -> Callable[[Any], int]:
+        return lambda root: size(root) + sum(segment.size for segment in root.changes.segments)
+
+    patch.setattr(quota, "shared_bytes", with_changes(quota.shared_bytes))
+    patch.setattr(quota, "measured_bytes", with_changes(quota.measured_bytes))
 
 
 def failure_without(name: str) -> str:

@@ -1,10 +1,10 @@
-"""Renamed users, and merges that one side wins."""
+"""Renamed users, merges that one side wins, and what a quota must not count."""
 
 from __future__ import annotations
 
 from tests.life.life import Life, step
 from tests.life.model import Branch
-from tests.life.steps.data import new_text, note_state
+from tests.life.steps.data import QUOTA_BYTES, create_in, new_text, note_state
 
 
 @step(0.5)
@@ -38,3 +38,16 @@ def merge_with_a_winner(life: Life) -> None:
     database.graph = {key: node for key, node in chosen.items() if node is not None}
     database.branches[branch_name] = Branch(dict(database.graph), dict(database.graph))
     note_state(life, name)
+
+
+@step(1)
+def churn_under_quota(life: Life) -> None:
+    """Write more than the quota in all, in a database and its branches, and keep none of it."""
+    name, database = life.choose(pair for pair in life.model.databases.items() if pair[1].has_quota)
+    life.run(f"ALTER DATABASE {name} SET OPTION txLogEnrichment 'FULL'")
+    places = [*(f"{name}@{branch}" for branch in database.branches), name, name]
+    for place in places:
+        create_in(life, place)
+        large = new_text(life) + "x" * (QUOTA_BYTES * 3 // 5)
+        life.run("MATCH (n) WITH n LIMIT 1 SET n.large = $large", place, large=large)
+        life.run("MATCH (n) REMOVE n.large", place)
