@@ -239,7 +239,7 @@ def test_a_moment_after_a_change_of_leader(saved: Saved, cluster: Cluster) -> No
     assert schedule.stop(signal.SIGTERM) == 0, schedule.output
     flags = ("--replace", address)
     status, output = run_command(cluster, "restore", str(place), "--until=2020-01-01 12:00", *flags)
-    assert status == 1 and "Every moment can be restored from" in output, output
+    assert status == 1 and "The archived log reaches from" in output, output
     status, output = run_command(cluster, "restore", str(place), f"--until={moment}", *flags)
     assert status == 0, output
     assert digests(cluster, saved.folder) == before
