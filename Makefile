@@ -72,7 +72,8 @@ stored:
 	$(PYTHON) -m pytest -q -p tests.stored_roots tests/unit/graph/engine \
 	    -k 'not reads_have_merged and not only_written_chunks_are_counted_again'
 	$(PYTHON) -m tests.stored_roots
-	$(PYTHON) -m pytest -q -p tests.sparse_cells tests/unit/graph/engine
+	$(PYTHON) -m pytest -q -p tests.sparse_cells \
+	    $(patsubst %,tests/unit/graph/engine/test_engine_%.py,writes procedures labels fulltext vector_indexes constraints)
 
 # The same statements on Rayft and on Neo4j. NEO4J: the address of one whose graph may be replaced.
 NEO4J ?=

@@ -75,7 +75,7 @@ BANNED_BELOW = {
 }
 # "path:module", with the reason.
 ALLOWED_IMPORTS: dict[str, str] = {
-    "graph/storage/cells/columns.py:threading": "threads share one string dictionary",
+    "graph/storage/cells/heap.py:threading": "threads share one string dictionary",
     "graph/storage/cells/value_codes.py:threading": "roots in several threads share one numbering",
     "graph/engine.py:threading": "threads share the caches of prepared statements",
     "graph/storage/index/entries.py:threading": "roots used by several threads share indexes",
@@ -83,7 +83,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/writes/index_upkeep.py:threading": "large indexes are filled beside the writes",
     "graph/values/values.py:uuid": "a UUID is a value; none is drawn there",
     "graph/storage/base/copies.py:threading": "threads share one limit on derived arrays",
-    "graph/storage/stored/chunks.py:threading": "several threads may be first to read a chunk",
+    "graph/storage/cells/chunked.py:threading": "several threads may be first to read a chunk",
     "graph/storage/stored/parts.py:threading": "several threads may be first to use a piece",
     "graph/storage/cells/stored_values.py:threading": "threads share one limit on decoded values",
     "graph/storage/store.py:threading": "transactions in threads take ids from one allocator",

@@ -50,6 +50,9 @@ class CellList(NamedTuple):
     tags: TagArray
     cells: IntArray
 
+    def part(self, start: int, stop: int) -> CellList:
+        return CellList(self.ids[start:stop], self.tags[start:stop], self.cells[start:stop])
+
 
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 _NO_LIST = CellList(_NO_IDS, np.empty(0, dtype=np.uint8), _NO_IDS)
@@ -167,10 +170,10 @@ class SparseCells(TaggedCells):
             parts, start = [], 0
             for number in sorted(stale):
                 bounds = found.ids.searchsorted([number << CHUNK_BITS, number + 1 << CHUNK_BITS])
-                parts.append(found._make([field[start : bounds[0]] for field in found]))
+                parts.append(found.part(start, bounds[0]))
                 parts.append(self.in_chunks(name, [number]))
                 start = bounds[1]
-            found = _joined([*parts, found._make([field[start:] for field in found])])
+            found = _joined([*parts, found.part(start, len(found.ids))])
         else:
             return found
         size_bytes = sum([field.nbytes for field in found])
