@@ -130,7 +130,7 @@ def check_a_conflict_can_be_retried(db: Database) -> None:
     db.query("CREATE (:Contended {x: 0})")
     second = db.transaction()
     second.__enter__()
-    second.query("MATCH (n:Contended) SET n.x = 2")
+    second.query("MATCH (n:Contended) SET n.x = n.x + 2 RETURN n.x")
     with db.transaction() as first:
         first.query("MATCH (n:Contended) SET n.x = 1")
     try:

@@ -115,7 +115,7 @@ def test_of_two_conflicting_transactions_the_second_is_told_to_try_again(
         one.run("CREATE (:Contended {x: 0})").consume()
         first, second = one.begin_transaction(), two.begin_transaction()
         for tx in (first, second):
-            tx.run("MATCH (n:Contended) SET n.x = n.x + 1").consume()
+            assert tx.run("MATCH (n:Contended) SET n.x = n.x + 1 RETURN n.x").value() == [1]
         first.commit()
         with pytest.raises(TransientError) as caught:
             second.commit()
