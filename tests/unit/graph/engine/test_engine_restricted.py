@@ -82,6 +82,22 @@ def test_each_name_of_a_root_is_offered_by_the_view_or_withheld():
     assert set(dir(GraphReads)) & set(WITHHELD) == {"changes"}
 
 
+@pytest.mark.parametrize("policy", [NEVER, ALWAYS])
+def test_a_denied_type_stays_hidden_among_too_many_to_list(policy):
+    graph = Graph(
+        "CREATE (a:A), (b:B) FOREACH (i IN range(1, 200) | CREATE (a)-[:$('T' + i)]->(b))"
+    )
+    given = privileges("ALL") | privileges("MATCH", labels=(), types=("T7",), denied=True)
+    for text in (
+        "MATCH ()-[r]->() RETURN count(r)",
+        "MATCH (a:A) RETURN COUNT { (a)--() }",
+        "MATCH (:B)-[r]-() RETURN count(DISTINCT id(r))",
+        "MATCH (a:A), (b:B) RETURN size([(a)-[r]->(b) | id(r)])",
+        "CALL db.relationshipTypes() YIELD relationshipType RETURN count(*)",
+    ):
+        assert run(graph, given, text, policy=policy) == [(199,)], text
+
+
 def test_only_these_modules_look_behind_a_view():
     folder = Path(rayft.graph.__path__[0])
     users = [path for path in folder.rglob("*.py") if re.search(r"stored_root\(", path.read_text())]
