@@ -131,6 +131,7 @@ def carried_out(
     *,
     skipped_max: int = SKIPPED_MAX,
     confirm: Callable[[Plan], None] = lambda plan: None,
+    is_upload: bool = False,
 ) -> Iterator[Report]:
     """Import by a plan, or go on with it, and yield the report.
 
@@ -142,7 +143,7 @@ def carried_out(
         ImportStopped: what was imported stays, and the message says how to go on.
     """
     found, encoding = plan.files, plan.options.encoding
-    scripts = [ScriptRunner(cluster, path, encoding) for path in found.scripts]
+    scripts = [ScriptRunner(cluster, path, encoding, is_upload=is_upload) for path in found.scripts]
     for path in found.scripts:
         check_script(path, encoding, _CHECKED_STATEMENTS)
     paths = [path for path in found.paths if path not in found.scripts]

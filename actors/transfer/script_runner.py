@@ -88,13 +88,20 @@ def _check_command(path: Path, statement: ScriptStatement) -> None:
 
 
 class ScriptRunner:
-    """Runs one Cypher script, and records its progress in the graph."""
+    """Runs one Cypher script, and records its progress in the graph.
 
-    def __init__(self, cluster: ScriptDatabase, path: Path, encoding: str = "") -> None:
+    The record is found by the script's absolute path. An upload is in a new folder each time, so
+    its record is found by the file's name.
+    """
+
+    def __init__(
+        self, cluster: ScriptDatabase, path: Path, encoding: str = "", *, is_upload: bool = False
+    ) -> None:
         self._cluster = cluster
         self._file = TextFile(path, encoding)
         self.path = path
-        self.name = hashlib.sha256(str(path.resolve()).encode()).hexdigest()[:24]
+        place = path.name if is_upload else str(path.resolve())
+        self.name = hashlib.sha256(place.encode()).hexdigest()[:24]
         self._digest = hashlib.sha256()
         self._done = 0
         self._token = ""

@@ -82,7 +82,7 @@ def _answer(given: IO[bytes]) -> None:
         if not request.run:
             _say(proposal=_described(plan))
             return
-        with carried_out(cluster, plan, _progress) as report:
+        with carried_out(cluster, plan, _progress, is_upload=True) as report:
             pass
         _say(report={"summary": report.summary(), "problems": report.problems()})
 

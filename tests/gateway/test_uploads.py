@@ -60,3 +60,10 @@ def test_too_much_is_refused_and_the_next_upload_shows_its_progress(gateway) -> 
     status, text = upload(gateway, "ada", "large.csv", bytes(2**23))
     assert status == 413 and "rayft import" in text
     assert '{"progress": {"done": 2, "total": 2}}' in upload(gateway, "ada", "pets.csv")[1]
+
+
+def test_a_script_that_has_stopped_goes_on_when_it_is_corrected(gateway) -> None:
+    script = b"CREATE INDEX once FOR (n:Step) ON (n.v);\nCREATE (:Step {v: 1 / %d});\n"
+    assert "The script stopped" in upload(gateway, "ada", "steps.cypher", script % 0)[1]
+    answer = upload(gateway, "ada", "steps.cypher", script % 1)[1]
+    assert '"report"' in answer, answer
