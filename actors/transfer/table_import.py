@@ -33,8 +33,9 @@ class _ImpliedNodes:
 
     def nodes(self) -> Iterator[Batch]:
         seen: dict[tuple[str, str], int] = {}
-        for table in self._tables:
-            yield from table.implied_nodes(seen)
+        for with_properties in (True, False):  # the first row with an id makes its node
+            for table in self._tables:
+                yield from table.implied_nodes(seen, with_properties)
 
     def relationships(self) -> Iterator[Batch]:
         return iter(())

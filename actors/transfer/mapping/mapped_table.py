@@ -64,13 +64,15 @@ class MappedTable:
             batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
             yield replace(batch, matching=self._matching, match_by=mapping.key_properties or None)
 
-    def implied_nodes(self, seen: dict[tuple[str, str], int]) -> Iterator[Batch]:
-        """The nodes that references create if they do not exist.
+    def implied_nodes(
+        self, seen: dict[tuple[str, str], int], with_properties: bool
+    ) -> Iterator[Batch]:
+        """The nodes that references with, or without, properties create if they do not exist.
 
         ``seen`` keeps a hash of the properties of each, so that a row with others is reported.
         """
         for reference in (*self.mapping.ends, *self.mapping.references):
-            if not reference.create:
+            if not reference.create or bool(reference.properties) != with_properties:
                 continue
             for rows in self._rows(reference.columns):
                 values = dict(zip(reference.key, map(rows.vector, reference.columns), strict=True))

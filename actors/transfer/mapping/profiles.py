@@ -7,7 +7,7 @@ the headers of ``neo4j-admin`` has said all that, and is not read for it.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from typing import Any, Final
@@ -216,7 +216,7 @@ class Profile:
         signs = list(_signs_of_data(header, block))
         gaps = [name for name in header[1:] if name in self.unnamed]
         has_gap = any(any(block.columns[header.index(name)]) for name in gaps)
-        if len(signs) + has_gap > 1:
+        if len(signs) + has_gap > 1 and not _looks_like_names(header, block, self.unnamed):
             raise self._no_header(signs[0])
         self.notes += [f"the first row is taken for the header, although {sign}" for sign in signs]
 
@@ -260,6 +260,18 @@ def _signs_of_data(header: Sequence[str], block: Block) -> Iterator[str]:
             yield f"{name!r} of its first row also stands below"
         elif _CODE.fullmatch(name) and {*map(_pattern, cells)} == {_pattern(name)}:
             yield f"{name!r} of its first row is a code like those below"
+
+
+def _looks_like_names(header: Sequence[str], block: Block, unnamed: Container[str]) -> bool:
+    """Whether a first row is all words in capitals, or has a word above numbers or dates."""
+    if all(name.isupper() for name in header):
+        return True
+    for name, column in zip(header, block.columns, strict=True):
+        cells = [str(cell).strip() for cell in column[:_SAMPLE_ROWS] if cell]
+        forms = (form for form in _VALUE_FORMS if not form.fullmatch(name))
+        if cells and name not in unnamed and any(all(map(f.fullmatch, cells)) for f in forms):
+            return True
+    return False
 
 
 def _pattern(code: str) -> str:

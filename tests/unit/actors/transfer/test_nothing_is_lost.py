@@ -54,6 +54,19 @@ def test_a_first_row_of_codes_is_no_header(command: Command, text: str) -> None:
     assert "seems to have no header" in command.said and not command.nodes()
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "CARRIER,DEP,ARR\nKLM,AMS,FRA\nIberia,MAD,LIS\n",
+        "seats,DEP,ARR\n180,AMS,FRA\n90,MAD,LIS\n",
+    ],
+)
+def test_names_may_look_like_their_codes(command: Command, text: str) -> None:
+    command.write({"flights.csv": text})
+    command("flights.csv")
+    assert [node["DEP"] for node in command.nodes()] == ["AMS", "MAD"]
+
+
 def test_names_that_contradict_a_reference_rule_it_out(command: Command) -> None:
     command.write({"m/movies.csv": "movieId,title\n1,Dune\n2,Heat\n3,Up\n"})
     command.write({"m/ratings.csv": "userId,movieId,rating\n1,1,4.5\n1,2,3.5\n2,1,1.5\n"})
@@ -105,6 +118,13 @@ def test_they_are_extracted_and_a_later_file_that_disagrees_is_reported(command:
     command("--mapping m.yaml", status=1)
     assert command.nodes("Article")[0]["product_name"] == "new"
     assert re.findall(r"lines.csv:(\d+):", command.said) == ["62", "63"]
+
+
+def test_a_table_with_the_id_alone_takes_no_values_from_extracted_nodes(command: Command) -> None:
+    command.write({"s/calls.csv": "call_id,customer_id\n71,1\n72,1\n73,2\n", "s/lines.csv": WIDE})
+    command("s --extract customer_id --extract product_id")
+    names = {node["customer_id"]: node.get("customer_name") for node in command.nodes("Customer")}
+    assert names == {number: f"c{number}" for number in range(5)}
 
 
 def random_tables(rng: Random) -> dict[str, list[dict[str, str]]]:
