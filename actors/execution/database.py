@@ -180,7 +180,8 @@ class Database:
             return kept
         with suppress(DamageError):  # the parent's damage need not be the branch's
             lenders = islice(self._lenders(info), _LENDERS_MAX)
-        return next(filter(None, (borrowed_index(*lender, root) for lender in lenders)), None)
+            return next(filter(None, (borrowed_index(*lender, root) for lender in lenders)), None)
+        return None
 
     def _lenders(self, info: IndexInfo) -> Iterator[tuple[Index, Root]]:
         """Yield an index of a branch's parent, then each one of its siblings, with their graphs."""
@@ -206,7 +207,6 @@ class Database:
         """The indexes that the database has in memory, also if it is closed. Any thread may ask."""
         head = self.__dict__.get("head")
         return set((self._indexes or {}).values() if head is None else head.schema.shared)
-        return None
 
     @property
     def is_open(self) -> bool:

@@ -462,7 +462,8 @@ class Dispatcher:
         formats.require(formats.REPAIR, machine.replica.format, "An erasure")
         number = None
         if request.only and machine.has_graph:
-            number = machine.replica.databases.named(request.only).record.number
+            named = machine.replica.databases.named(request.only)
+            number = (named.parent or named).record.number  # a branch has its parent's blocks
 
         def answer(*result: Any) -> None:
             self._executor.reply(context, _packed(context, list(result)))

@@ -544,6 +544,8 @@ class MachineThread:
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
         archiving, archived = self.machine.archiving, self.machine.replica.archived.index
+        if self._snapshots.blocks.frees_space:
+            archived = archiving.awaited_index
         keep_from = self._compaction.keep_from(
             meta.index,
             self._snapshots.lent(),

@@ -105,6 +105,13 @@ class LogArchiving:
             self._pending = None
 
     @property
+    def awaited_index(self) -> int:
+        """The last entry that an archive has; 0 if there is none, or it seems to be given up."""
+        archived = self._replica.archived
+        behind = self._runtime.time_of_day() - archived.time_ms / 1000
+        return archived.index if behind < GIVEN_UP_SECONDS else 0
+
+    @property
     def health(self) -> str:
         """A warning for the server's health if the log archive lags behind; otherwise empty."""
         archived = self._replica.archived

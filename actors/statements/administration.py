@@ -12,6 +12,7 @@ from rayft.graph.cypher.syntax.commands import AddServer, Command, ReplaceServer
 from rayft.graph.errors import CypherSyntaxError
 
 __all__ = [
+    "DAMAGE_NOTE",
     "MEMORY_NOTE",
     "OPEN_NOTE",
     "SERVER_COLUMNS",
@@ -41,6 +42,8 @@ OPEN_NOTE = (
 )
 # How a note begins that says that a server is short of memory.
 MEMORY_NOTE = "its memory is nearly full"
+# Likewise, that some of its blocks are damaged. It serves the other databases.
+DAMAGE_NOTE = "has damaged blocks"
 
 
 def obstacles(notes: str) -> list[str]:

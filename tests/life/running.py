@@ -12,6 +12,7 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
+from rayft.actors import limits
 from rayft.actors.auth import passwords
 from tests.life import steps
 from tests.life.life import CHECKS, STEPS, Life, NotNow
@@ -29,6 +30,7 @@ def live(seed: int, count: int = 0, script: Sequence[str] = (), servers: int = 0
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         patch.setattr(passwords, "_LOG_N", 4)
+        patch.setattr(limits, "SNAPSHOT_LEASE_SECONDS", 2.0)  # which steps would wait for
         patch.setenv("NEO4J_USERNAME", ADMINISTRATOR)
         patch.setenv("NEO4J_PASSWORD", PASSWORD)
         folder = Path(stack.enter_context(TemporaryDirectory()))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from tests.life.mutations import failure_without
 from tests.life.running import live
 
 
@@ -12,3 +13,9 @@ from tests.life.running import live
 )
 def test_a_cluster_equals_its_model_all_its_life(seed: int) -> None:
     live(seed, 40)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("fix", ["damage_ends_the_server", "erasure_keeps_the_graphs"])
+def test_a_life_fails_without_a_fix(fix: str) -> None:
+    assert failure_without(fix)

@@ -17,7 +17,7 @@ from rayft.actors.gateway.cluster.steps import ServerLost
 from rayft.actors.gateway.commands.servers import administer
 from rayft.actors.gateway.session.failures import RequestFailed
 from rayft.actors.rpc.requests import RaftInfo, StorageInfo
-from rayft.actors.statements.administration import obstacles
+from rayft.actors.statements.administration import DAMAGE_NOTE, obstacles
 from rayft.actors.statements.refused_writes import LARGE, refusal_text
 from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
@@ -103,7 +103,8 @@ def _problem(servers: list[Row], server_id: int, target: int) -> str:
         return f"Server {server_id} is not a full member of the cluster."
     if row["health"] != "up":
         return f"The leader does not hear server {server_id}."
-    if troubles := obstacles(row["note"]):
+    # One damaged database must not take all servers out of a load balancer.
+    if troubles := [note for note in obstacles(row["note"]) if not note.startswith(DAMAGE_NOTE)]:
         return f"Server {server_id}: {'; '.join(troubles)}."
     if (lacking := target - (row["match_index"] or 0)) > 0:
         return f"Server {server_id} lacks {lacking} entries of the log."

@@ -15,6 +15,7 @@ from functools import partial
 from typing import NamedTuple
 
 from rayft.actors import limits
+from rayft.actors.databases.directory import DatabaseRecord
 from rayft.actors.errors import DirectoryRefused, NoDiskRoom
 from rayft.actors.execution.failures import no_room
 from rayft.actors.past.past import Past
@@ -22,6 +23,7 @@ from rayft.actors.server.repair.jobs import Job, Runner
 from rayft.actors.server.repair.rebuilding import Rebuilder, SideReplica
 from rayft.actors.server.repair.space import Space
 from rayft.actors.server.threads import MachineThread
+from rayft.actors.state_machine.log_archiving import NOTE_SECONDS
 from rayft.actors.storage.block_files import file_name
 from rayft.actors.storage.checkpoint import StoredGraphs
 from rayft.actors.storage.disk import Disk
@@ -42,6 +44,7 @@ GROWN_BYTES = 32 * 2**20
 ROUND_DATABASES, ROUND_BYTES = 256, 128 * 2**20
 # So long a server waits to catch up, and for others to be done with its old files.
 PATIENCE_SECONDS = limits.SNAPSHOT_LEASE_SECONDS + 10.0
+ARCHIVE_SECONDS = 3 * NOTE_SECONDS
 _PAUSE_SECONDS = 1.0
 WAITING_MAX = 4
 _SCRATCH, _LOG = "rewriting", "raft"
@@ -112,21 +115,37 @@ class Erasure:
             yield
         segments = set(_names(self._disk, _LOG))
         yield from self._space.checkpoint()
+        last = self._replica.applied_index  # in those segments
         if self._thread.machine.has_graph:
-            records = self._replica.databases.directory
-            chosen = [one for one in records if wanted.database in (None, one.number, one.parent)]
-            numbers = [record.number for record in chosen if not record.is_branch]
-            remedy = "It has the blocks that its parent had. Drop it, or reset or merge it."
-            holders += [["branch", record.name, remedy] for record in chosen if record.is_branch]
+            numbers = [one.number for one in self._chosen(wanted) if not one.is_branch]
+            branches = set[str]()  # those that exist when the last graph is clean
             while numbers:
                 del numbers[: (yield from self._rewrite(numbers[:ROUND_DATABASES], holders))]
+                branches = {one.name for one in self._chosen(wanted) if one.is_branch}
                 yield from self._space.checkpoint()
+            remedy = "It has the blocks that its parent had. Drop it, or reset or merge it."
+            holders += [["branch", name, remedy] for name in sorted(branches)]
             while not self._thread.remove_saved_indexes(set()):
                 yield
         files = set(_names(self._disk, self._snapshots.directory))
         if (yield from self._space.empty_files(0.0)):
             raise GraphError("a file is damaged, or its disk has no room to rewrite it")
+        yield from self._await_archive(last)
         yield from self._await_removal(segments, files)
+
+    def _await_archive(self, index: int) -> Job[None]:
+        """Wait until an archive of the log, if there is one, has the entries up to ``index``."""
+        archiving, deadline = self._thread.machine.archiving, self._clock() + ARCHIVE_SECONDS
+        while archiving.lost < archiving.awaited_index < index:
+            if self._clock() > deadline:
+                raise GraphError(
+                    "it keeps the log until memgraph_ha backup has archived it, or for a day"
+                )
+            yield
+
+    def _chosen(self, wanted: _Wanted) -> list[DatabaseRecord]:
+        records = self._replica.databases.directory
+        return [one for one in records if wanted.database in (None, one.number, one.parent)]
 
     def _rewrite(self, numbers: list[int], holders: list[_Holder]) -> Job[int]:
         """Replace the graphs of the first of these databases by new ones; return of how many."""
@@ -149,7 +168,7 @@ class Erasure:
             if number in scratch.with_projections:
                 holders.append(["projections", name, "Drop them with gds.graph.drop."])
             if (past := self._replica.pasts.get(number)) is not None:
-                holders += _past_holder(name, past)
+                holders += _past_holder(name, past, is_clean=number not in scratch.with_long_past)
         return len(numbers)
 
     def _await_removal(self, segments: set[str], files: set[str]) -> Job[None]:
@@ -164,17 +183,15 @@ class Erasure:
                     return
                 yield
             if self._clock() > deadline:
-                if has_log and self._replica.archived.index:
-                    raise GraphError("it keeps the log until memgraph_ha backup has archived it")
-                raise GraphError("it is sending its old files to another server")
+                raise GraphError("another server or an archive still needs its old files")
             if snapshots.lent() in (None, self._thread.snapshot_index):
                 yield from self._space.checkpoint()
 
 
-def _past_holder(name: str, past: Past) -> Iterator[_Holder]:
+def _past_holder(name: str, past: Past, *, is_clean: bool) -> Iterator[_Holder]:
     first, held = past.periods[0], "its earlier states had"
-    if len(past.periods) == 1:
-        if first.start == first.end:
+    if is_clean:
+        if first.start == past.latest:
             return
         since = datetime.fromtimestamp(first.start.time_ms // 1000, UTC)
         held = f"was deleted since {since:%Y-%m-%dT%H:%M:%SZ}"
@@ -186,6 +203,7 @@ class _Scratch:
 
     def __init__(self, disk: Disk, format: int) -> None:
         self.with_projections: set[int] = set()
+        self.with_long_past: set[int] = set()  # which is not rewritten
         self._disk = disk
         self._format = format
         self._graphs: dict[int, Root | StoredRoot] = {}
@@ -223,6 +241,8 @@ class _Scratch:
                 self._add(number, database.committed())
                 if past is not None and len(past.periods) == 1:
                     self._add(~number, past.roots_of(past.periods[0])[0])
+                elif past is not None:
+                    self.with_long_past.add(number)
             except CorruptionError:
                 side.databases.suspend(database)
 

@@ -26,6 +26,7 @@ from rayft.actors.server.repair.owners import owners_of
 from rayft.actors.server.repair.rebuilding import Rebuilder, SideReplica
 from rayft.actors.server.threads import MachineThread
 from rayft.actors.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.statements.administration import DAMAGE_NOTE
 from rayft.actors.storage.checkpoint import Checkpoint, StoredGraphs
 from rayft.actors.storage.damage import DamageError, UnderRepair
 from rayft.actors.storage.snapshots import SnapshotStore
@@ -312,15 +313,15 @@ class Repairer:
             away = set(self._members()) - set(self._connected())
             first = f"Start server {min(away)}, which may have one. Otherwise: " if away else ""
             texts.append(
-                f"the database {self._named(lost)} is damaged, and no running server has a good "
-                f"copy. {first}{_REMEDY}"
+                f"{DAMAGE_NOTE} in the database {self._named(lost)}, and no running server has a "
+                f"good copy. {first}{_REMEDY}"
             )
         if damaged - lost:
-            texts.append(f"the database {self._named(damaged - lost)} is damaged, and under repair")
+            texts.append(f"{DAMAGE_NOTE} in {self._named(damaged - lost)}, and is repairing them")
         if self.beyond_repair:
             texts.append(f"{self.beyond_repair}. Make a backup, and restore it into a new cluster")
         if not texts and (self._damage.missing or self._damage.copies):
-            texts.append("damaged blocks are being replaced")
+            texts.append(f"{DAMAGE_NOTE}, and is replacing them")
         before, machine.damage = machine.damage, "; ".join(texts)
         if (before or texts) and (leader := machine.replica.soft_state.leader) in self._peers():
             self._send(leader, DamageReport(machine.damage))

@@ -8,13 +8,14 @@ import pytest
 from neo4j.exceptions import TransientError
 
 from rayft.actors import limits
+from rayft.actors.server.repair import erasure
 from tests.life.disks import leave_free
 from tests.life.life import Life, step
 from tests.life.steps.data import create_in, delete_node
 
 # The reserve is made small, so that little data frees a disk.
 _RESERVE_BYTES = 2**20
-_BALLAST = "UNWIND range(1, 700) AS i CREATE ({text: $text + i})"
+_BALLAST = "UNWIND range(1, 1000) AS i CREATE ({text: $text + i})"
 
 
 @step(1)
@@ -27,8 +28,9 @@ def fill_and_free_disks(life: Life) -> None:
     site.skip(0)
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "DISK_FREE_BYTES_MIN", _RESERVE_BYTES)
-        for _ in range(2):  # at first, the servers find some space by themselves
-            site.do(lambda: [leave_free(one, int(0.9 * _RESERVE_BYTES)) for one in site.servers])
+        for part in (0.9, 0.45):  # at first, the servers find some space by themselves
+            free = int(part * _RESERVE_BYTES)
+            site.do(lambda free=free: [leave_free(one, free) for one in site.servers])
             site.skip(1.5)
         assert site.status().refused_writes == "all"
         with pytest.raises(TransientError, match="nearly full"):
@@ -59,7 +61,8 @@ def erase_deleted_data(life: Life) -> None:
             if database.keeps_past:
                 life.run(f"ERASE PAST OF {name}")
                 database.past.clear()
-    with site.hurrying():
+    with site.hurrying(), pytest.MonkeyPatch.context() as patch:
+        patch.setattr(erasure, "ARCHIVE_SECONDS", 0.0)  # nobody archives during this step
         rows = life.run("ERASE DELETED DATA")
     life.story.append(f"    {rows}")
     holders = {(kind, name) for kind, name, _ in rows}

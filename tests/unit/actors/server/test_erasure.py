@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import os
 import struct
+import time
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
@@ -20,6 +21,7 @@ from rayft.actors.gateway.cluster.caller import value_of
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Status
 from rayft.actors.server.repair import erasure
+from rayft.actors.state_machine.log_commands import LogArchived
 from rayft.actors.storage.disk import FileDisk
 from rayft.graph.storage.digest import digest
 
@@ -172,3 +174,17 @@ def test_a_drop_frees_a_full_disk(cluster: LittleCluster, tmp_path: Path, restar
     server.disk.free_bytes = lambda: 2**20
     cluster.pass_time(0.2)
     assert b"reserve" in cluster.write(DELETE).body
+
+
+@pytest.mark.parametrize("days", [0, 2])
+def test_an_archive_keeps_the_log_unless_it_was_given_up(
+    cluster: LittleCluster, tmp_path: Path, days: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(erasure, "ARCHIVE_SECONDS", 0.5)
+    run(cluster, "CREATE (:N {i: 7, text: 'secret'})")
+    run(cluster, DELETE)
+    replica = cluster.leader().machine.replica
+    replica.archived = LogArchived(1, 1000 * int(time.time() - days * 86_400))
+    _, holders = value_of(cluster.ask(requests.EraseDeletedData))
+    gc.collect()
+    assert ("archived" in str(holders)) == bool(secrets_in(tmp_path)) == (not days)

@@ -8,12 +8,19 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster, Server
 
-from rayft.actors.databases.changes import CreateBranch, CreateDatabase, DropDatabase, encode_change
+from rayft.actors.databases.changes import (
+    AlterDatabase,
+    CreateBranch,
+    CreateDatabase,
+    DropDatabase,
+    encode_change,
+)
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Status
 from rayft.actors.server.repair import lending
 from rayft.actors.server.repair.fetching import PartialCopy
 from rayft.graph.storage.digest import digest
+from tests.checkers.integrity import check_integrity
 from tests.life.disks import damaged_places, flip, places_of, scrub
 
 NAMES = "one", "two", "three"
@@ -169,6 +176,17 @@ def test_a_parent_takes_no_id_of_a_suspended_branch() -> None:
     cluster.add("one")
 
 
+def test_a_branch_builds_the_index_that_its_damaged_parent_cannot_lend() -> None:
+    cluster = Cluster(1)
+    (server,) = cluster.all
+    cluster.write("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.one]", database="one")
+    cluster.change(CreateBranch("one@b"))
+    cluster.add("one")
+    cluster.checkpoint(server)
+    flip(server, places_of(server, "one", whole=False)[0], Random(1))
+    assert server.start().machine.replica.databases.named("one@b").view().node_count == 50
+
+
 def test_a_new_server_gets_the_other_databases_of_a_damaged_one() -> None:
     cluster = Cluster(1)
     (server,) = cluster.all
@@ -217,3 +235,60 @@ def test_beside_an_older_release_damage_means_quarantine() -> None:
     server = cluster.all[0]
     cluster.damage((server, "one", "texts"))
     assert cluster.pass_time(1, lambda: "Diverged" in repr(server.ended))
+
+
+RICH = (
+    "CREATE INDEX FOR (n:N) ON (n.i)",
+    "CREATE CONSTRAINT FOR (n:N) REQUIRE n.key IS UNIQUE",
+    "CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]",
+    "UNWIND range(1, 2500) AS i CREATE (n:N {i: i, key: 'k' + i, text: 'w ' + i % 9}) "
+    "CREATE (n)-[:R {list: [i]}]->(:M)",
+)
+WORK = (
+    "MATCH (n:N {i: 5}) SET n.i = -5, n.text = 'new', n.key = 'other'",
+    "MERGE (n:N {key: 'k9'}) MERGE (n)-[:R {list: [0]}]->(n)",
+    "MATCH (n:N) WHERE n.i > 1500 DETACH DELETE n",
+    "CALL db.index.fulltext.queryNodes('words', '3') YIELD node SET node:Found",
+    "CREATE INDEX IF NOT EXISTS FOR (n:N) ON (n.text)",
+)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("size", [1, 3])
+def test_any_block_may_be_damaged_under_any_work(size: int) -> None:
+    """The leader and a follower have the same damage, which they find by their work."""
+    cluster = Cluster(size, digest_entries=3, digest_seconds=0.1)
+    cluster.change(AlterDatabase("neo4j", past_seconds=3600))
+    for query in RICH:
+        assert cluster.write(query).status is Status.DONE
+    cluster.pass_time(0.3)
+    cluster.checkpoint(*cluster.all)
+    disks = [server.disk.copy() for server in cluster.all]
+    tables = [server.assembly.snapshots.blocks.base.table for server in cluster.all]
+    for name, *_ in places_of(cluster.all[0], "neo4j"):
+        cluster.wire.clear()
+        for server, disk, table in zip(cluster.all, disks, tables, strict=True):
+            server.die()
+            server.disk = disk.copy()
+            if server.id < 3 and (row := table.get(name)):
+                flip(server, row.place, Random(1))
+        for server in cluster.all:
+            server.start()
+        for query in WORK:
+            for _ in range(10):
+                if b"Transient" not in (reply := cluster.write(query)).head:
+                    break
+                cluster.pass_time(0.5)
+            assert reply.status is Status.DONE or (size == 1 and b"a backup" in reply.body), reply
+        cluster.ask(requests.FreeMemory, seconds=20)
+        cluster.add("two")
+        for server in cluster.all:
+            scrub(server)
+        if size > 1:
+            cluster.await_repair()
+            assert len({digest(server.view()) for server in cluster.all}) == 1
+            assert check_integrity(cluster.leader().view(), singles_max=20).valid
+        else:
+            cluster.pass_time(1.0)
+            cluster.checkpoint(server)
+            assert server.assembly.snapshots.base()[0] == server.machine.replica.applied_index

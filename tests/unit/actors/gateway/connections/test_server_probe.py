@@ -10,7 +10,7 @@ import pytest
 
 from rayft.actors.errors import NoLeader
 from rayft.actors.gateway.connections import server_probe
-from rayft.actors.statements.administration import MEMORY_NOTE, OPEN_NOTE
+from rayft.actors.statements.administration import DAMAGE_NOTE, MEMORY_NOTE, OPEN_NOTE
 
 WELL = {"id": 2, "role": "follower", "health": "up", "match_index": 10, "note": ""}
 
@@ -43,7 +43,14 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
 
 @pytest.mark.parametrize(
     "row",
-    [{}, {"role": "witness"}, {"role": "learner"}, {"note": OPEN_NOTE}, {"note": MEMORY_NOTE}],
+    [
+        {},
+        {"role": "witness"},
+        {"role": "learner"},
+        {"note": OPEN_NOTE},
+        {"note": MEMORY_NOTE},
+        {"note": DAMAGE_NOTE},
+    ],
 )
 def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) -> None:
     assert verdicts(monkeypatch, (10, row)) == [""]
