@@ -84,6 +84,9 @@ def run_batch(
         limits_of: gives those of the request at a position when it runs alone, if they differ.
         shared_min: how many requests with one plan it takes to share a run.
         restricted: the positions for which ``limits_of`` gives restrictions. These share no run.
+
+    Raises:
+        CorruptionError: a request has failed and could not be undone. ``root`` must be dropped.
     """
     run = _Run(engine, allocator, now, limits, random, root)
     run.limits_of = limits_of
@@ -167,10 +170,10 @@ class _Run:
             # Its frames refer to these results, and the cycle would keep all that the run held.
             error.__traceback__ = error.__context__ = error.__cause__ = None
             self.results[position] = error
-            self._undo(transaction.untouched, fallback)
+            self._undo(error, transaction.untouched, fallback)
             return
         except Exception as error:  # a bug of ours must not take the other requests with it
-            self._undo(transaction.untouched, fallback)
+            self._undo(error, transaction.untouched, fallback)
             self.results[position] = GraphError(
                 f"Internal error of the engine: {type(error).__name__}: {error}."
                 " Nothing was done. Please report it with the query."
@@ -205,10 +208,12 @@ class _Run:
             return None
         return self.root.fork()
 
-    def _undo(self, untouched: bool, fallback: Root | None) -> None:
+    def _undo(self, error: Exception, untouched: bool, fallback: Root | None) -> None:
         if not untouched:
             assert fallback is not None, "a statement of one step leaves nothing behind"
             self.root = fallback
+        if self.root.is_lost:  # with the changes of the earlier requests
+            raise error
 
     def _wrote(self, positions: tuple[int, ...], write_set: WriteSet) -> None:
         if not write_set.empty:
@@ -238,8 +243,8 @@ class _Run:
             chunks = self._run(executable, columns, execution, writer)
             writer.finish()
             rows = _split(chunks, executable.fields, len(positions), self.root)
-        except Exception:  # whatever it was, the requests run one by one and each tells
-            self._undo(writer.write_set.empty, fallback)
+        except Exception as error:  # whatever it was, the requests run one by one and each tells
+            self._undo(error, writer.write_set.empty, fallback)
             return False
         counters = _counters(writer.shared, len(positions))
         for place, position in enumerate(positions):

@@ -117,6 +117,11 @@ class RootState:
         self._become_fork_of(fork)
         self.database, self.changes, self.projections = kept
 
+    @property
+    def is_lost(self) -> bool:
+        """Whether a failed write could not be undone. The root has no pieces then."""
+        return not hasattr(self, "alive")
+
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:
         """Add new names to the catalog.
 

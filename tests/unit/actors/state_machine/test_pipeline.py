@@ -15,7 +15,9 @@ from rayft.actors.databases import changes
 from rayft.actors.execution.database import Database
 from rayft.actors.rpc.requests import Begin, ChangeLog, Commit, Request
 from rayft.actors.state_machine.commit.pipeline import HeadLost, Pipeline, Write
+from rayft.actors.storage.damage import UnderRepair
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.writes import apply
 from tests.checkers.integrity import check_integrity
 from tests.make_request import Autocommit
 from tests.unit.actors.state_machine.test_branches import TRIAL, Branches
@@ -142,4 +144,30 @@ def test_statements_that_fail_half_way_leave_nothing(copies: int) -> None:
     bench.settle()
     replies = bench.leader.take()
     assert {code(replies[write.id]) for write in writes} == {"ArithmeticError"}
+    assert_head_is_the_log(bench)
+
+
+@pytest.mark.parametrize("copies", [1, 10])
+def test_a_head_that_cannot_go_back_to_its_savepoint_is_replaced(
+    monkeypatch: pytest.MonkeyPatch, copies: int
+) -> None:
+    bench, apply_steps, failed = Branches(), apply._apply_steps, []
+
+    def failing(root: Any, steps: list[Any], counters: Any) -> None:
+        """Fail at each victim, and again at the earlier steps that are then repeated."""
+        if failed and failed.pop():
+            raise UnderRepair("injected")
+        apply_steps(root, steps, counters)
+        if root.label_count("Victim"):
+            failed.append(True)
+            raise UnderRepair("injected")
+
+    monkeypatch.setattr(apply, "_apply_steps", failing)
+    labels = ["Other", *["Victim"] * copies, "Other"]
+    writes = [bench.write(f"CREATE (:{label})", database="one") for label in labels]
+    bench.settle()
+    replies = bench.leader.take()
+    found = [code(replies[write.id]) for write in writes]
+    assert found == ["", *["DatabaseUnavailable"] * copies, ""]
+    assert values(bench.query("one", "MATCH (n:Other) RETURN count(n)")) == [2]
     assert_head_is_the_log(bench)

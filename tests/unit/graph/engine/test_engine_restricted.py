@@ -31,6 +31,7 @@ WITHHELD = [
     "entry_key",
     "epoch",
     "go_back_to",
+    "is_lost",
     "labels_members",
     "live_max",
     "memory_bytes",

@@ -19,6 +19,7 @@ from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.stored import chunks, heaps
 from rayft.graph.storage.stored.roots import open_root
+from rayft.graph.storage.write_set import WriteSet
 from tests.block_store import BlockStore, Held
 from tests.sparse_cells import prefer_sparse_cells
 
@@ -129,3 +130,20 @@ def test_pending_changes_outlast_an_error(opened) -> None:
     transaction.run(ENGINE.prepare(CREATE))
     assert fails_at(0, lambda: transaction.root)
     assert transaction.root.node_count == 301
+
+
+def test_repeated_writes_are_found_once_in_shared_indexes(opened) -> None:
+    root, doomed = opened(), WriteSet()
+    run(root, "CREATE FULLTEXT INDEX words FOR (q:Q) ON EACH [q.text]")
+    run(root, "CREATE VECTOR INDEX near FOR (q:Q) ON q.at")
+    run(root, "CREATE TEXT INDEX FOR (q:Q) ON (q.text)")
+    run(root, "CREATE (:Q {text: 'word', at: [1.0, 2.0]})")
+    doomed.create_node(400, ("Q",), {"text": "word", "at": [1.0, 2.0]})
+    doomed.create_node(401, (), {"name": "new"})
+    assert fails_at(0, root.apply, doomed)
+    for search in (
+        "CALL db.index.fulltext.queryNodes('words', 'word') YIELD node",
+        "CALL db.index.vector.queryNodes('near', 5, [1.0, 2.0]) YIELD node",
+        "MATCH (node:Q) WHERE node.text CONTAINS 'word'",
+    ):
+        assert begin(root).run(ENGINE.prepare(f"{search} RETURN id(node)")).rows() == [(300,)]
