@@ -195,3 +195,10 @@ def test_a_page_table_reads_chunks_from_several_files_and_the_heap() -> None:
     table += 96
     with pytest.raises(IndexError):
         pages.gather(ids)
+
+
+def test_an_empty_chunk_of_an_older_release_does_not_keep_its_key_in_use() -> None:
+    root = with_nodes(IDS)
+    root.add_names([], [], ["gone"])
+    root.own_node_columns().array_to_load(0).own(1)
+    assert root.keys() == []
