@@ -1,7 +1,7 @@
 """Enforces a database's ``memoryLimit``, on what its tenant can delete.
 
 Captured changes, the past and the writes of branches do not count. Any reader can make projections,
-so those have the same amount again to themselves.
+so those have the same amount again to themselves. So have names, which nobody can delete.
 
 Most writes pass by a bound that costs nothing. Beyond that bound the graph is measured, which takes
 a pass over its cells while other databases' writes wait. So a measurement is used again.
@@ -18,9 +18,9 @@ from rayft.graph.branches.own_size import measured_bytes, shared_bytes
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes.growth import growth_bytes
+from rayft.graph.storage.writes.growth import catalog_bytes, growth_bytes
 
-__all__ = ["Quota"]
+__all__ = ["Quota", "check_names"]
 
 # A graph may exceed its limit by this factor before it is measured again.
 _TOLERANCE: Final = 1.01
@@ -82,6 +82,14 @@ class Quota:
             return 0
         self._last = _Measurement(limit, size, shared, growth, size // _BYTES_PER_REFUSAL)
         return size
+
+
+def check_names(record: DatabaseRecord, root: Root, before_bytes: int) -> None:
+    """Raise ``GraphError`` if the catalog has grown from ``before_bytes`` to beyond the limit."""
+    limit = record.memory_bytes_max
+    if limit and (size := catalog_bytes(root)) > max(limit, before_bytes):
+        subject = "The names of the labels, types and keys of the"
+        raise _exceeded(record, subject, size, "Use names that the database has already")
 
 
 def _exceeded(record: DatabaseRecord, subject: str, size: int, remedy: str) -> GraphError:

@@ -20,6 +20,7 @@ from collections.abc import Callable, Sequence
 from msgspec import Struct
 
 from rayft.actors import formats, limits
+from rayft.actors.databases.quota import check_names
 from rayft.actors.execution.context import RequestContext
 from rayft.actors.execution.database import Database
 from rayft.actors.execution.isolation.conflicts import write_conflict
@@ -35,6 +36,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
+from rayft.graph.storage.writes.growth import catalog_bytes
 from rayft.graph.values import UUID, NumberVector
 
 __all__ = ["HeadLost", "Held", "Locked", "Part", "Pipeline", "Write", "check_format", "check_size"]
@@ -112,6 +114,7 @@ class Pipeline:
     def commit(self, write: Write) -> None:
         """Enter a write, or raise ``GraphError``, ``Held`` or ``Locked`` and change nothing."""
         self._check_conflicts(write)
+        names_bytes = catalog_bytes(self.database.head)
         try:
             before = self._execute(write)
             self._check_long_writes(write)
@@ -120,7 +123,7 @@ class Pipeline:
                 self._encode(write, part)
                 self._admit(part)
                 self._apply(write, part)
-            self._check_quota(write)
+            self._check_quota(write, names_bytes)
             self._publish_keys(write)
             self._tell_long_writes(write)
         except BaseException:
@@ -185,11 +188,12 @@ class Pipeline:
             restricted(head, write.restrictions, writes=True).apply(part.write_set)
         head.changes = head.changes.applied(part.write_set, part.encoded)
 
-    def _check_quota(self, write: Write) -> None:
+    def _check_quota(self, write: Write, names_bytes: int) -> None:
         database = self.database
         # A standby must take what its source has admitted, whose estimate may differ.
         if not database.head.changes.following or any(p.write_set.projections for p in write.parts):
             database.check_size(database.head, [part.write_set for part in write.parts])
+            check_names(database.record, database.head, names_bytes)
 
     def _publish_keys(self, write: Write) -> None:
         database, locks = self.database, self.database.locks

@@ -56,10 +56,11 @@ def _appended(names: Sequence[str], added: list[str]) -> Sequence[str]:
 class Names:
     """An immutable, ordered set of names."""
 
-    __slots__ = ("__weakref__", "ids", "names")
+    __slots__ = ("__weakref__", "characters", "ids", "names")
 
     def __init__(self, names: Iterable[str] = ()) -> None:
         self.names: Sequence[str] = tuple(names)
+        self.characters = sum(map(len, self.names))
         self.ids: MutableMapping[str, int] = {
             name: number for number, name in enumerate(self.names)
         }
@@ -83,6 +84,7 @@ class Names:
             )
         grown = Names()
         grown.names, grown.ids = _appended(self.names, added), forked(self.ids)
+        grown.characters = self.characters + sum(map(len, added))
         for number, name in enumerate(added, len(self.names)):
             grown.ids[name] = number
         return grown

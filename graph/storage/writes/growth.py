@@ -51,7 +51,14 @@ from rayft.graph.storage.write_set import (
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["copied_bytes", "counted_bytes", "data_bytes", "graph_bytes", "growth_bytes"]
+__all__ = [
+    "catalog_bytes",
+    "copied_bytes",
+    "counted_bytes",
+    "data_bytes",
+    "graph_bytes",
+    "growth_bytes",
+]
 
 # Each of these includes the bytes in the log, which is in memory, too.
 _NODE_BYTES = 16
@@ -87,10 +94,20 @@ def data_bytes(root: RootState) -> int:
     return graph_bytes(root) + captured + root.projections.size_bytes
 
 
+def catalog_bytes(root: RootState) -> int:
+    """Estimate the names of all labels, types and keys that a graph has ever had."""
+    labels, types, keys = root.label_names, root.type_names, root.key_names
+    count = len(labels.names) + len(types.names) + len(keys.names)
+    return _NAME_BYTES * count + labels.characters + types.characters + keys.characters
+
+
 def counted_bytes(root: RootState) -> int:
     """The size of a graph's entities and cells, without heaps and indexes."""
     columns = *root.node_columns.heap_owners(), *root.relationship_columns.heap_owners()
     cells = _STORED_CELL_BYTES * sum([column.count for column in columns])
+    labels = root.labels_members
+    members = labels.sparse.count + sum([bitmap.count for bitmap in labels.arrays.values()])
+    cells += _STORED_CELL_BYTES * max(members - root.alive.count, 0)  # a node includes one label
     return cells + _NODE_BYTES * root.alive.count + _RELATIONSHIP_BYTES * root.table.count
 
 

@@ -37,6 +37,28 @@ def test_captured_changes_do_not_count(bench: Branches) -> None:
     assert code(bench.query("one", texts(200, "more"))) == "LimitReached"
 
 
+def test_labels_count(bench: Branches) -> None:
+    bench.do("one", "UNWIND range(1, 2000) AS i CREATE (:P)")
+    first, second = (":".join(f"{mark}{n}" for n in range(10)) for mark in "AB")
+    bench.do("one", f"MATCH (n) SET n:{first}")
+    assert code(bench.query("one", f"MATCH (n) SET n:{second}")) == "LimitReached"
+    bench.do("one", f"MATCH (n) REMOVE n:{first}", f"MATCH (n) SET n:{second}")
+
+
+@pytest.mark.parametrize(
+    "write", ["CREATE (:NAME)", "CREATE ()-[:NAME]->()", "CREATE (n {NAME: 1}) DELETE n"]
+)
+def test_names_have_the_limit_to_themselves(bench: Branches, write: str) -> None:
+    bench.change(c.AlterDatabase("one", memory_bytes_max=4_000))
+    bench.do("one", texts(1, "", 1))
+    writes = [write.replace("NAME", letter * 1_000) for letter in "abcd"]
+    assert [code(bench.query("one", each)) for each in writes] == ["", "", "", "LimitReached"]
+    bench.restart()
+    assert code(bench.query("one", writes[3])) == "LimitReached"
+    bench.change(c.AlterDatabase("one", memory_bytes_max=3_000))
+    bench.do("one", writes[2], texts(1, ""))
+
+
 def test_projections_leave_room_for_writes() -> None:
     project = (
         "UNWIND range(1, 8000) AS i WITH i, rand() AS a "
