@@ -610,7 +610,11 @@ class PatternSolver:
         return best if _CLEARLY * self._cost_from(best) < self._cost_of(self.bound) else None
 
     def _next_start(self) -> AccessPath | None:
-        best = sorted(self._starts(self.names), key=self._rows_of)[:_STARTS_MAX]
+        starts = self._starts(self.names)
+        if any(path.seek and path.rows <= _SINGLE_ROWS for path in starts):
+            # A scan of nothing may grow long while the statement writes, and a lookup does not.
+            starts = [path for path in starts if path.seek or path.rows >= 1]
+        best = sorted(starts, key=self._rows_of)[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
 

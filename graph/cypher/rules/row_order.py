@@ -8,7 +8,9 @@ finds what earlier rows created. So the rows may run together if
 * each write gets its rows in the order of the outer rows.
 
 What a row has just created is its own until another row finds it. So its properties count as a part
-of its creation, and a MERGE of a relationship to it reads nothing of other rows.
+of its creation, and a MERGE of a relationship to it reads nothing of other rows. Two MERGEs of a
+node by the same labels and keys give the same in any order, if equal values are also the same: a
+guard makes sure that there is no 1.0 beside a 1.
 
 What a node reads and what a write does is defined in ``../effects.py``. ``SET n += row`` is the
 exception: its keys are in the data. So it gets a *guard*, which looks at the maps of a chunk before
@@ -20,6 +22,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -68,6 +71,7 @@ _IN_ORDER = (*_STREAMS, *WRITES, p.Recall, p.RowOrder, p.Sort)
 # What finds nodes by themselves, and what may stand around it in ``_deletes_what_it_finds``.
 _FINDERS = (p.AllNodesScan, p.IndexIn, p.IndexRange, p.IndexSeek, p.IdSeek, p.NodeLabelScan)
 _PASSES_ON = (p.Argument, p.Filter, p.Prune, p.RowOrder)
+_EXACT = s.ValueType((s.TypeName("INTEGER"), s.TypeName("STRING"), s.TypeName("BOOLEAN")))
 
 
 def row_order(plan: p.Plan) -> p.Plan:
@@ -173,18 +177,26 @@ def _without_own_search(node: p.Plan) -> p.Plan:
     return node
 
 
+def _exact_values(values: dict[str, s.Expression]) -> p.Guard:
+    """The guard that values are of types whose equal values cannot be told apart."""
+    tests = tuple((key, s.IsTyped(value, _EXACT, False)) for key, value in values.items())
+    return p.Guard(s.MapLiteral(tests), tuple((key, s.Literal(True)) for key in values))
+
+
 class _Judge:
     """Decides whether a write in an inner plan is noticed, or undone, by another part of it."""
 
     def __init__(self, inner: p.Plan, plain: frozenset[str]) -> None:
         self.nodes = list(steps(inner))
         self.plain = plain
+        self._merges = {id(node): self._merged_by(node) for node in self.nodes}
 
     def guards(self) -> tuple[p.Guard, ...] | None:
         """What must hold for a chunk to run at once; ``None`` if no chunk may."""
         if self._deletes_what_it_finds():
             return ()
         found: list[p.Guard] = []
+        exact: list[p.Guard] = []
         for write in self.nodes:
             if not is_write(write):
                 continue
@@ -193,13 +205,16 @@ class _Judge:
             if maps:
                 rest = replace(write, items=tuple(i for i in shared.items if i not in maps))  # type: ignore[call-arg, attr-defined]
                 done = done_by(rest)
-            touched = self._touched_by_others(write)
+            twins = self._twins(write)
+            touched = self._touched_by_others((write, *twins))
+            if twins:
+                exact.append(_exact_values(self._merges[id(write)]))
             if meet(done, touched) or (maps and ANY_KEY in touched):
                 return None
             keys = frozenset(name for kind, name in touched if kind == "key" and name is not None)
             found += [self._guard(item, keys) for item in maps]
         # Of two such writes each could undo what the other has done.
-        return tuple(found) if len(found) < 2 else None
+        return (*found, *exact) if len(found) < 2 else None
 
     def _deletes_what_it_finds(self) -> bool:
         """Whether all that is done is to find nodes, one by one, and to delete these.
@@ -217,10 +232,33 @@ class _Judge:
             and free_variables(delete) <= self.plain | {variable}
         )
 
-    def _touched_by_others(self, write: p.Plan) -> Marks:
+    def _merged_by(self, node: p.Plan) -> dict[str, s.Expression]:
+        """The properties of a plain MERGE of one node, if it gets them from each outer row."""
+        if not isinstance(node, p.Merge) or node.fast != "node" or node.named:
+            return {}
+        given = node.nodes[0].properties
+        plain = not node.on_create and not node.on_match and self._is_known(given)
+        # A guard must not evaluate them for a row that never gets there.
+        each = all(isinstance(step, (p.Argument, p.Create, p.Merge)) for step in steps(node))
+        return dict(given.items) if plain and each and isinstance(given, s.MapLiteral) else {}
+
+    def _twins(self, write: Any) -> list[p.Plan]:
+        """The other such MERGEs by the same labels and keys."""
+        keys = self._merges[id(write)].keys()
+        return [
+            other
+            for other in (self.nodes if keys else ())
+            if other is not write
+            and isinstance(other, p.Merge)
+            and self._merges[id(other)].keys() == keys
+            and other.nodes[0].labels == write.nodes[0].labels
+        ]
+
+    def _touched_by_others(self, writes: tuple[p.Plan, ...]) -> Marks:
         marks: Marks = frozenset()
+        own = set(map(id, writes))
         for other in self.nodes:
-            if other is not write:
+            if id(other) not in own:
                 marks |= read_by(_without_own_search(other), self.plain)
                 if is_write(other):
                     marks |= changed_by(_without_own_items(other))

@@ -160,7 +160,7 @@ class TrailsOperator(Operator):
         steps = newest * execution.argument.length + rows[:, None]
         allowed = among(steps.ravel(), execution.within).reshape(steps.shape)
         allowed &= (before[:, :, None] != newest[:, None, :]).all(axis=1)  # also in a WALK
-        return block.take(allowed.all(axis=1))
+        return block.take(np.flatnonzero(allowed.all(axis=1)))
 
     def _output(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Chunk]:
         if self.into:

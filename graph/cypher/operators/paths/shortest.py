@@ -147,8 +147,9 @@ class ShortestPathOperator(Operator):
 
     def _found(self, execution: Execution, chunk: Chunk) -> Iterator[tuple[IntArray, Found]]:
         """The paths of a chunk, with the row that each belongs to."""
+        unknown: list[int | None] = [None] * chunk.length
         sources, targets = (
-            self._known(chunk, name) if bound else [None] * chunk.length
+            self._known(chunk, name) if bound else unknown
             for name, bound in zip((self.source, self.target), self.bound, strict=True)
         )
         ends = enumerate(zip(sources, targets, strict=True))

@@ -164,6 +164,7 @@ def test_a_selector_does_not_try_all_trails(pattern: str, target: int, lengths: 
 
 _ROWS = "MATCH (o:N {id: 0}) UNWIND range(1, $rows) AS i "
 _TOGETHER = [
+    "FOREACH (k IN [i] | MERGE (a:N {id: k}) MERGE (b:N {id: k + 2}) MERGE (a)-[:P]->(b))",
     "CALL (o, i) { CREATE (l:L) SET l.id = i MERGE (p:N {id: i % 9}) CREATE (l)-[:O]->(p) }",
     "CALL (o, i) { CREATE (l:L {i: i}) MERGE (o)-[:H]->(l) CREATE (l)-[:H]->(:M {i: i}) }",
     "CALL (i) { MERGE (p:N {id: i % 9}) ON CREATE SET p.c = i CREATE (:L {i: i, c: p.c}) }",
@@ -171,7 +172,8 @@ _TOGETHER = [
 _IN_PIECES = [
     "MERGE (o)<-[:K]-(:N {id: 10 + i % 20})",
     "MERGE p = (o)-[:T]->(t:T {i: i % 4}) ON MATCH SET t.last = i RETURN i, length(p), t.last",
-    "FOREACH (k IN [i] | MERGE (a:N {id: k}) MERGE (b:N {id: k / 2}) MERGE (a)-[:P]->(b))",
+    "FOREACH (k IN [i] | MERGE (a:N {id: k}) MERGE (b:N {id: k + 1.0}) MERGE (a)-[:P]->(b))",
+    "CALL (i) { MERGE (a:N {id: i}) MERGE (b:N {id: i + 1}) ON CREATE SET b.second = true }",
     "CALL (o) { MERGE (o)-[r:S]->(o) SET r.n = coalesce(o.n, 0) SET o.n = r.n + 1 "
     "RETURN o.n AS n, o.n > 3 AS more, r } RETURN i, n, more, type(r)",
     "OPTIONAL CALL (i) { MATCH (a:N {id: i - 5}) CREATE (b:N) SET b.id = i, b.a = a.id RETURN b } "
@@ -179,6 +181,7 @@ _IN_PIECES = [
     "CALL (i) { CREATE (n {id: i + 9}) SET n:N WITH n MATCH (m:N {id: i + 10}) SET m.seen = 1 }",
 ]
 _OTHERS = [
+    "CALL (i) { MERGE (:A {i: i}) MERGE (:A:B {i: i + 1}) MERGE (:A {i: i + 2, j: 1}) }",
     "CALL (i) { CREATE (l:L) SET l.i = i WITH l MATCH (m:L) RETURN sum(m.i) AS s } RETURN i, s",
     "CALL (o, i) { CREATE (l:L) WITH o AS l SET l.i = i RETURN l.i AS s } RETURN i, s",
     "CALL (i) { CREATE (:L {i: i}) RETURN apoc.meta.nodes.count(['L']) AS s } RETURN i, s",
@@ -236,4 +239,4 @@ def test_merge_uses_the_index_of_a_label_that_it_fills() -> None:
     graph = Graph("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
     graph.engine = _ENGINE
     with _at_most("apply", calls=20):
-        graph.run("FOREACH (i IN range(1, 2000) | MERGE (:N {id: i}) MERGE (:N {id: -i}))")
+        graph.run("FOREACH (i IN range(1, 2000) | MERGE (:N {id: i})-[:K]->())")
