@@ -44,6 +44,7 @@ SHARED = (
     "key_names",
     "label_id",
     "label_names",
+    "may_be_large",  # it only sizes chunks
     "next_node_id",
     "next_relationship_id",
     "projections",  # graph/gds decides who may use which

@@ -220,11 +220,12 @@ def _by_bytes(
 ) -> Iterator[Chunk]:
     for chunk in chunks:
         while chunk.length > _UNWEIGHED_ROWS:
-            rows = chunk.length
+            root, rows = execution.context.root, chunk.length
             for vector in chunk.columns.values():
                 if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
                     ids, of_nodes = vector.data[:rows], vector.kind is Kind.NODE
-                    rows = execution.context.root.rows_that_fit(ids, keys, of_nodes=of_nodes)
+                    if keys is None or any(root.may_be_large(k, of_nodes=of_nodes) for k in keys):
+                        rows = root.rows_that_fit(ids, of_nodes=of_nodes)
             if rows == chunk.length:
                 break
             yield chunk.slice(0, rows)

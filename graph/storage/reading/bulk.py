@@ -7,7 +7,7 @@ properties, no neighbours. Nothing here changes the root.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
@@ -105,13 +105,15 @@ class Reads(RootState):
             return _EMPTY, None
         return self.node_columns.trimmed(*self.labels_members[number].scan(start, limit))
 
-    def rows_that_fit(self, ids: IntArray, keys: Iterable[str] | None, *, of_nodes: bool) -> int:
-        """For how many of the first ``ids`` these keys, or all, may be decoded at once."""
+    def may_be_large(self, key: str, *, of_nodes: bool) -> bool:
+        """Whether a key may have stored values that take much memory when they are decoded."""
         table = self.node_columns if of_nodes else self.relationship_columns
-        if keys is not None and not table.sparse.heap.has_large:
-            columns = (table.arrays.get(self.key_names.ids.get(key, -1)) for key in keys)
-            if not any(column is not None and column.heap.has_large for column in columns):
-                return len(ids)
+        column = table.arrays.get(self.key_names.ids.get(key, -1))
+        return table.sparse.heap.has_large or (column is not None and column.heap.has_large)
+
+    def rows_that_fit(self, ids: IntArray, *, of_nodes: bool) -> int:
+        """For how many of the first ``ids`` all values may be decoded at once."""
+        table = self.node_columns if of_nodes else self.relationship_columns
         return len(table.trimmed(ids, None)[0])
 
     def some_nodes(self, label: str | None, limit: int) -> IntArray:
