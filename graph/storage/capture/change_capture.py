@@ -7,8 +7,9 @@ reader makes a small graph of them, applies the transaction to it, and compares 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import repeat
 from typing import Any
 
 import numpy as np
@@ -17,13 +18,15 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.distinct import among, distinct, without
 from rayft.graph.storage.base.value_codec import encode_value, read_value
 from rayft.graph.storage.cdc.change_log import FULL
-from rayft.graph.storage.schema import KEY, NODE
+from rayft.graph.storage.schema import KEY, NODE, RELATIONSHIP
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import (
+    AddLabel,
     CreateNodes,
     CreateRelationships,
     DeleteNodes,
     DeleteRelationships,
+    RemoveLabel,
     SetNodeProperty,
     SetRelationshipProperty,
     WriteSet,
@@ -41,8 +44,8 @@ KeyRule = tuple[str, str, tuple[str, ...]]
 class Before:
     """A decoded ``capture`` of a write set: the state before its transaction.
 
-    ``metadata`` is the transaction's, ``keys`` are the key constraints of that time, and ``graph``
-    creates the touched entities as they were.
+    ``metadata`` is the transaction's, ``keys`` has the key constraints that the touched entities
+    had then, and ``graph`` creates those entities as they were.
     """
 
     metadata: list[Any]
@@ -55,15 +58,39 @@ def captured(root: Root, write_set: WriteSet, metadata: list[Any]) -> bytes:
 
     ``metadata`` is a list of property values, of which one may be a list.
     """
+    schema = root.schema
     rules = [
         (info.entity, info.label, info.properties)
-        for info in (root.constraints() if root.schema.has_required else ())
+        for info in (schema.rules_for(_names_in(root, write_set)) if schema.has_required else ())
         if info.kind == KEY
     ]
     flat = [[entity, label, *names] for entity, label, names in rules]
     rules_data = b"".join(map(encode_value, flat))
     graph = _Capturing(root, write_set, rules).before() if not write_set.has_schema else WriteSet()
     return encode_value(metadata) + encode_value([len(flat)]) + rules_data + encode(graph)
+
+
+def _names_in(root: Root, write_set: WriteSet) -> Iterator[tuple[str, str]]:
+    """Yield the labels and types that a write set's events may show, each after its entity."""
+    nodes, relationships = [np.empty(0, np.int64)], [np.empty(0, np.int64)]
+    for op in write_set.operations:
+        if isinstance(op, CreateNodes):
+            yield from zip(repeat(NODE), op.labels)
+        elif isinstance(op, CreateRelationships):
+            yield RELATIONSHIP, op.type
+            nodes += op.sources, op.targets
+        elif isinstance(op, AddLabel):
+            yield NODE, op.label
+            nodes.append(op.ids)
+        elif isinstance(op, SetNodeProperty | RemoveLabel | DeleteNodes):
+            nodes.append(op.ids)
+        elif isinstance(op, SetRelationshipProperty | DeleteRelationships):
+            relationships.append(op.ids)
+    ids = np.concatenate(relationships)
+    ids = ids[root.relationships_alive(ids)]
+    yield from zip(repeat(RELATIONSHIP), root.names_of(RELATIONSHIP, ids))
+    ids = distinct(np.concatenate([*nodes, *root.relationship_ends(ids)]))
+    yield from zip(repeat(NODE), root.names_of(NODE, ids))
 
 
 def read_capture(data: bytes) -> Before:
@@ -124,7 +151,7 @@ class _Capturing:
         numbers, sets = self._root.label_sets(ids)
         for number, labels in enumerate(sets):
             group = ids[numbers == number]
-            columns = self._columns(self._root.node_property, names, group)
+            columns = self._columns(names, group, of_nodes=True)
             self._found.steps.append(CreateNodes(group, labels, columns))
 
     def _relationships(self, ids: IntArray, names: set[str] | None) -> None:
@@ -133,17 +160,19 @@ class _Capturing:
         types = self._root.relationship_types(ids)
         for number in distinct(types).tolist():
             group = ids[types == number]
-            columns = self._columns(self._root.relationship_property, names, group)
+            columns = self._columns(names, group, of_nodes=False)
             ends = self._root.relationship_ends(group)
             kind = self._root.type_name(number)
             self._found.steps.append(CreateRelationships(group, kind, *ends, columns))
 
     def _columns(
-        self, read: Callable[[IntArray, str], Vector], names: set[str] | None, ids: IntArray
+        self, names: set[str] | None, ids: IntArray, *, of_nodes: bool
     ) -> dict[str, Vector]:
         """The property columns that any of ``ids`` has a value in, of ``names`` or of all keys."""
-        found = {}
-        for name in self._root.key_names.names if names is None else sorted(names):
+        root, found = self._root, {}
+        read = root.node_property if of_nodes else root.relationship_property
+        held = (key for key, _ in root.keys_held(ids, of_nodes=of_nodes))
+        for name in held if names is None else sorted(names):
             column = read(ids, name)
             if not column.null_mask().all():
                 found[name] = column

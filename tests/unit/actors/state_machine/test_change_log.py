@@ -289,3 +289,26 @@ def test_nothing_is_captured_unless_it_is_wanted() -> None:
     (write_set,) = map(decode, command.write_sets)  # one for all of them
     assert not write_set.capture
     assert machines.leader.machine.replica.database.head.changes == ChangeLog()
+
+
+def test_events_have_their_keys_among_many_constraints() -> None:
+    machines = started("DIFF")
+    for label in "ABCDEFGH":
+        run(machines, f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.{label} IS KEY")
+    run(machines, "CREATE CONSTRAINT FOR ()-[r:R]-() REQUIRE r.R IS KEY")
+    a, b, r = {"A": [{"A": 1}]}, {"B": [{"B": 2}]}, [{"R": 3}]
+    for text, expected in {
+        "CREATE (:A {A: 1}), (:Other {B: 2})": [a],
+        "MATCH (n:Other) SET n:B": [b],
+        "MATCH (n:A) SET n.other = 1": [a],
+        "MATCH (a:A), (b:B) CREATE (a)-[:R {R: 3}]->(b)": [r, a, b],
+        "MATCH ()-[r]->() SET r.other = 1": [r, a, b],
+        "MATCH ()-[r]->() DELETE r": [r, a, b],
+        "MATCH (n:B) REMOVE n:Other": [b],
+        "MATCH (n:B) DELETE n": [b],
+    }.items():
+        ((begin,),) = rows(machines, "CALL db.cdc.current()")
+        run(machines, text)
+        event = changes(machines, begin)[0][-1]
+        parts = event, event.get("start"), event.get("end")
+        assert [part["keys"] for part in parts if part] == expected, text
