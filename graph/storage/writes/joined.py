@@ -61,7 +61,7 @@ def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
             steps += some
         else:
             steps += [_joined(some[at : at + _STEPS_MAX]) for at in range(0, len(some), _STEPS_MAX)]
-    return WriteSet(steps)
+    return WriteSet(steps, is_checked=write_set.is_checked)
 
 
 def unjoined(steps: list[Step]) -> list[Step]:

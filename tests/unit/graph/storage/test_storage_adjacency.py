@@ -118,6 +118,7 @@ def test_joined_creations_equal_their_steps() -> None:
     for root in (joined, single):
         root.apply(schema)
     assert len(with_joined_creations(whole, joined.schema).steps) == 3
+    assert with_joined_creations(WriteSet(whole.steps, is_checked=True), joined.schema).is_checked
     counts = [single.apply(WriteSet([step])).properties_set for step in whole.steps]
     assert joined.apply(whole).properties_set == sum(counts) and digest(joined) == digest(single)
     nodes = np.array([0, 97])
