@@ -9,6 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
+from io import StringIO
+from pathlib import Path
 from random import Random
 from typing import Any
 
@@ -16,10 +18,18 @@ import numpy as np
 import pytest
 from neo4j.time import DateTime
 
+from rayft.actors.transfer import exporter
+from rayft.actors.transfer.cypher_writer import CypherWriter
+from rayft.actors.transfer.entities import GraphWriter
+from rayft.actors.transfer.graphml import GraphMLWriter
+from rayft.actors.transfer.json_lines import JsonLinesWriter
+from rayft.actors.transfer.tables.csv_writer import CsvWriter
+from rayft.actors.transfer.tables.parquet_files import ParquetWriter
 from rayft.graph.branches.diff import diff
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.privileges import Restrictions, privileges
+from rayft.graph.storage.capture.change_capture import captured
 from rayft.graph.storage.digest import quick_digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.snapshot import write_snapshot
@@ -114,12 +124,20 @@ WHOLE = {
     "CALL db.labels()": 30,
     "CALL db.propertyKeys()": 30,
     "CALL db.schema.nodeTypeProperties()": 300,
-    "MATCH (n) RETURN id(n), labels(n), properties(n)": 0,  # as in an export
+    exporter._NODES.strip(): 0,
+    exporter._RELATIONSHIPS.strip(): 0,
     "CALL db.schema.visualization()": 300,
     "CALL db.schema.relTypeProperties()": 300,
     "CALL apoc.meta.data() YIELD label RETURN count(*)": 300,
     "CALL apoc.meta.stats()": 300,
     "CALL pagerank.get() YIELD rank RETURN max(rank)": 0,
+}
+WRITERS: dict[str, Callable[[Path], GraphWriter]] = {
+    "csv": CsvWriter,
+    "parquet": ParquetWriter,
+    "jsonl": lambda _: JsonLinesWriter(StringIO()),
+    "graphml": lambda _: GraphMLWriter(StringIO()),
+    "cypher": lambda _: CypherWriter(StringIO(), []),
 }
 
 
@@ -188,6 +206,13 @@ def test_a_fork_and_its_diff(roots: tuple[Root, Root], engine: Engine) -> None:
     compare(roots, lambda root: diff(root, run(root, engine, f"{ONE} DETACH DELETE a")))
 
 
+def test_capturing_what_is_deleted(roots: tuple[Root, Root]) -> None:
+    write_set = WriteSet()
+    write_set.delete_relationships(roots[0].expand(np.array([3]), "both")[1])
+    write_set.delete_nodes(np.array([3]))
+    compare(roots, lambda root: captured(root, write_set, []))
+
+
 def test_a_checkpoint_after_a_small_write(roots: tuple[Root, Root], engine: Engine) -> None:
     store, costs, written = BlockStore(), [], []
     for root in roots:
@@ -213,6 +238,30 @@ def test_a_digest_and_an_image(roots: tuple[Root, Root]) -> None:
 @pytest.mark.parametrize("text", WHOLE)
 def test_the_whole_graph(roots: tuple[Root, Root], engine: Engine, text: str) -> None:
     compare(roots, lambda root: run(root, engine, text), WHOLE[text])
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("form", WRITERS)
+def test_the_files_of_an_export(roots: tuple[Root, Root], form: str, tmp_path: Path) -> None:
+    """Each name may cost a column or a file, but no loop visits the names of other entities."""
+    if form == "parquet":
+        pytest.importorskip("pyarrow")
+    ids, costs = np.arange(500), []
+
+    def export(writer: GraphWriter, nodes: list[Any], relationships: list[Any]) -> None:
+        for node in nodes:
+            writer.node(node.id, node.labels, node.properties)
+        for one in relationships:
+            writer.relationship(one.start, one.end, one.type, one.properties)
+        writer.finish()
+
+    for number, root in enumerate((roots[0], *roots)):  # the first turn loads modules
+        some = ids if number else ids[:1]
+        nodes = root.nodes(some[root.nodes_alive(some)])
+        relationships = root.relationships(some[root.relationships_alive(some)])
+        writer = WRITERS[form](tmp_path / str(number))
+        costs.append(cost_of(partial(export, writer, nodes, relationships)))
+    assert_alike(*costs[1:], 500 * len(ids), 5_000 * len(ids))
 
 
 def test_a_loop_over_all_names_and_a_copy_of_them_are_noticed() -> None:

@@ -39,6 +39,7 @@ class _Table:
         self.path = path
         self.beginning = list(beginning)
         self.types: dict[str, str] = {}  # of properties, in the order of the columns
+        self.places: dict[str, int] = {}  # of properties, among those columns
         self.escaped = False
 
     def takes(self, types: Mapping[str, str]) -> bool:
@@ -72,6 +73,7 @@ class CsvWriter:
         self._folder = folder
         self._raw = raw
         self._tables: dict[tuple[str, ...], list[_Table]] = {}
+        self._table_count = 0
         self._open: OrderedDict[Path, IO[str]] = OrderedDict()
         folder.mkdir(parents=True, exist_ok=True)
 
@@ -115,13 +117,15 @@ class CsvWriter:
         for name, kind in types.items():
             if table.types.get(name, "[]") == "[]":
                 table.types[name] = kind
+                table.places.setdefault(name, len(table.places))
         if not self._raw and any(name != name.strip() for name in key[1:]):
             table.escaped = True  # so that an import leaves the blanks
-        texts = [ids, self._cell(names, table)]
-        for name in table.types:
-            value = properties.get(name)
-            texts.append("" if value is None else self._cell(value, table))
-        self._file(table.path).write(",".join(texts) + "\n")
+        texts, last = [ids, ",", self._cell(names, table)], -1
+        for place, value in sorted([(table.places[name], v) for name, v in properties.items()]):
+            texts += "," * (place - last), "" if value is None else self._cell(value, table)
+            last = place
+        texts += "," * (len(table.places) - 1 - last), "\n"
+        self._file(table.path).write("".join(texts))
 
     def _cell(self, value: Any, table: _Table) -> str:
         if isinstance(value, (int, float)):
@@ -141,8 +145,8 @@ class CsvWriter:
         for table in tables:
             if table.takes(types):
                 return table
-        number = sum(map(len, self._tables.values())) + 1
-        tables.append(_Table(new_path(self._folder, key, number, "csv"), beginning))
+        self._table_count += 1
+        tables.append(_Table(new_path(self._folder, key, self._table_count, "csv"), beginning))
         return tables[-1]
 
     def _file(self, path: Path) -> IO[str]:

@@ -11,9 +11,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from io import BytesIO
 from pathlib import Path
 from types import ModuleType
 from typing import Any, Final
+
+import numpy as np
 
 from rayft.actors.transfer.driver_values import is_vector
 from rayft.actors.transfer.entities import FileProblem
@@ -49,6 +52,13 @@ class _File:
         self.rows: list[dict[str, Any]] = []
         self.writer: Any = None
         self.schema: Any = None
+        self.buffer = BytesIO()  # of the writer: a process cannot keep thousands of files open
+
+    def flush(self) -> None:
+        with self.path.open("ab") as file:
+            file.write(self.buffer.getvalue())
+        self.buffer.seek(0)
+        self.buffer.truncate()
 
     def takes(self, types: Mapping[str, str]) -> bool:
         if self.writer is not None and not types.keys() <= self.types.keys():
@@ -63,6 +73,7 @@ class ParquetWriter:
         self._arrow, self._parquet = import_arrow()
         self._folder = folder
         self._files: dict[tuple[str, ...], list[_File]] = {}
+        self._all: list[_File] = []
         self._waiting = 0
         folder.mkdir(parents=True, exist_ok=True)
 
@@ -75,13 +86,11 @@ class ParquetWriter:
         self._add(("relationships", kind), ids, properties)
 
     def finish(self) -> Sequence[str]:
-        for file in self._all():
+        for file in self._all:
             self._write(file)
             file.writer.close()
+            file.flush()
         return []
-
-    def _all(self) -> list[_File]:
-        return [file for files in self._files.values() for file in files]
 
     def _add(
         self, key: tuple[str, ...], ids: dict[str, Any], properties: Mapping[str, Any]
@@ -90,8 +99,9 @@ class ParquetWriter:
         files = self._files.setdefault(key, [])
         file = next((one for one in files if one.takes(types)), None)
         if file is None:
-            file = _File(new_path(self._folder, key, len(self._all()) + 1, "parquet"))
+            file = _File(new_path(self._folder, key, len(self._all) + 1, "parquet"))
             files.append(file)
+            self._all.append(file)
         file.types.update(types)
         cells = {_column(n, types[n]): _cell(v, types[n]) for n, v in properties.items()}
         file.rows.append({**ids, **cells})
@@ -99,17 +109,35 @@ class ParquetWriter:
         if len(file.rows) >= ROWS:
             self._write(file)
         elif self._waiting >= WAITING_MAX:
-            for one in self._all():
+            for one in self._all:
                 self._write(one)
 
     def _write(self, file: _File) -> None:
         if file.writer is None:
             file.schema = self._schema(file)
-            file.writer = self._parquet.ParquetWriter(file.path, file.schema)
+            file.path.write_bytes(b"")
+            file.writer = self._parquet.ParquetWriter(file.buffer, file.schema)
         if file.rows:
-            file.writer.write_table(self._arrow.Table.from_pylist(file.rows, schema=file.schema))
+            file.writer.write_table(self._table(file))
+            file.flush()
         self._waiting -= len(file.rows)
         file.rows = []
+
+    def _table(self, file: _File) -> Any:
+        """The waiting rows as a table. No row is asked for a column that it lacks."""
+        cells: dict[str, tuple[list[int], list[Any]]] = {n: ([], []) for n in file.schema.names}
+        for number, row in enumerate(file.rows):
+            for name, value in row.items():
+                numbers, values = cells[name]
+                numbers.append(number)
+                values.append(value)
+        arrow, columns = self._arrow, []
+        for field in file.schema:
+            numbers, values = cells[field.name]
+            places = np.full(len(file.rows), len(values))
+            places[numbers] = np.arange(len(values))
+            columns.append(arrow.array([*values, None], field.type).take(places))
+        return arrow.Table.from_arrays(columns, schema=file.schema)
 
     def _schema(self, file: _File) -> Any:
         arrow = self._arrow

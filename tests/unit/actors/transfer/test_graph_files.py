@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import gzip
 import math
+import os
 from collections.abc import Callable, Iterable
 from datetime import UTC, date
 from pathlib import Path
@@ -22,7 +23,7 @@ from rayft.actors.transfer.entity_batches import Batch
 from rayft.actors.transfer.graphml import GraphMLWriter
 from rayft.actors.transfer.json_lines import JsonLinesWriter
 from rayft.actors.transfer.row_files import write_rows
-from rayft.actors.transfer.tables import parquet_rows
+from rayft.actors.transfer.tables import parquet_files, parquet_rows
 from rayft.actors.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.transfer.tables.parquet_files import ParquetWriter
 
@@ -265,3 +266,15 @@ def test_rows_as_csv_keep_each_value(tmp_path: Path) -> None:
         found = [row["x"] for row in csv.DictReader(file)]
     assert found[:-1] == [str(value) for value in values[:-1]]
     assert found[-1].startswith("2024-02-29T01:00")
+
+
+def test_parquet_keeps_no_file_open_for_each_type(tmp_path: Path, monkeypatch) -> None:
+    parquet = pytest.importorskip("pyarrow.parquet")
+    monkeypatch.setattr(parquet_files, "WAITING_MAX", 100)
+    writer, before = ParquetWriter(tmp_path), len(os.listdir("/dev/fd"))
+    for n in range(250):
+        writer.relationship(n, 0, f"T{n % 50}", {"n": n} if n % 100 < 50 else {})
+    assert len(os.listdir("/dev/fd")) < before + 25
+    writer.finish()
+    table = parquet.read_table(tmp_path / "relationships-T7-8.parquet")
+    assert table["n:long"].to_pylist() == [7, None, 107, None, 207]
