@@ -160,8 +160,7 @@ def _light_pages(ids: IntArray, of_nodes: bool, *roots: Root) -> Iterator[IntArr
     """The same as ``pages``, but pieces are shorter where entities have large values."""
     while len(page := ids[:CHUNK_ROWS]):
         for root in roots:
-            columns = root.node_columns if of_nodes else root.relationship_columns
-            page = columns.trimmed(page, None)[0]
+            page = page[: root.rows_that_fit(page, of_nodes=of_nodes)]
         yield page
         ids = ids[len(page) :]
 
