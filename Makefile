@@ -30,7 +30,7 @@ test:
 # What takes too long for every commit.
 slow: libraries
 	# What some examples want besides.
-	$(PYTHON) -m pip install -q build 'ray[serve]' onnxruntime 'tokenizers>=1' huggingface_hub
+	$(PYTHON) -m pip install -q build ipykernel 'ray[serve]' onnxruntime 'tokenizers>=1' huggingface_hub
 	LIBRARIES=$(LIBRARIES) $(PYTHON) -m pytest -m slow
 
 # Libraries that tests/cluster/test_libraries.py runs on Rayft, in an environment of their own.

@@ -12,7 +12,6 @@ from running import eventually
 
 import rayft
 
-manager = pytest.importorskip("jupyter_client.manager", reason="needs ipykernel")
 pytestmark = pytest.mark.slow
 
 SECONDS_MAX = 120
@@ -25,6 +24,7 @@ MATCH (n) WHERE size([i IN range(1, 3000) WHERE toString(i) = n.name]) = 0 DETAC
 def test_a_notebook(tmp_path: Path) -> None:
     rows = "".join(f"{i},Person {i}\n" for i in range(30_000))
     (tmp_path / "people.csv").write_text(f"id,name\n{rows}")
+    manager = pytest.importorskip("jupyter_client.manager", reason="needs ipykernel")
     kernel, client = manager.start_new_kernel(startup_timeout=SECONDS_MAX, cwd=str(tmp_path))
 
     def cell(code: str) -> str:

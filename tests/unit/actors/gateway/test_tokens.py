@@ -8,6 +8,7 @@ import uuid
 from collections.abc import Iterator
 from dataclasses import asdict, replace
 from typing import Any
+from unittest import mock
 
 import jwt
 import neo4j
@@ -15,7 +16,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from neo4j.auth_management import AuthManagers, ExpiringAuth
 from neo4j.exceptions import AuthError, Forbidden, TokenExpired
-from structlog.testing import capture_logs
+from structlog.testing import CapturingLogger
 from token_issuer import AUDIENCE, Issuer
 
 import rayft
@@ -287,11 +288,11 @@ def test_a_top_level_path_of_keycloak_is_mapped_by_its_name(issuer: Issuer) -> N
 
 def test_groups_without_a_role_are_logged_once(cluster: BoltCluster, issuer: Issuer) -> None:
     auth = neo4j.bearer_auth(issuer.token(groups=["reader", "raeder", "/a path"]))
-    with capture_logs() as logged:
+    with mock.patch("rayft.actors.gateway.security.tokens.log", CapturingLogger()) as log:
         for _ in range(2):
             with cluster.driver(auth=auth) as driver:
                 driver.verify_connectivity()
-    assert [line["groups"] for line in logged if "groups" in line] == [["/a path", "raeder"]]
+    assert [call.kwargs["groups"] for call in log.calls] == [["/a path", "raeder"]]
 
 
 def test_renaming_a_role_lifts_no_denial_of_a_token(cluster: BoltCluster, issuer: Issuer) -> None:
