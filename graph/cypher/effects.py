@@ -32,6 +32,7 @@ __all__ = [
     "done_by",
     "has_state",
     "is_random",
+    "is_random_condition",
     "is_random_step",
     "is_row_wise",
     "is_write",
@@ -106,6 +107,8 @@ _NODES: tuple[tuple[_Effects, tuple[type[p.Plan], ...]], ...] = (
     (_Effects(_everything, False), (p.PreviousStage, p.ProcedureCall, p.Stages, p.WritingCall)),
 )
 NODES = {node: effects for effects, nodes in _NODES for node in nodes}
+# The nodes whose expressions only accept or refuse rows.
+_CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
 # The functions whose result depends on how often they were called before.
 _WITH_STATE = frozenset(("counter",))
 _READS_NOTHING = (
@@ -147,10 +150,20 @@ def is_random(tree: Any) -> bool:
     return any(map(_is_volatile, _calls(tree)))
 
 
+def is_random_condition(tree: Any) -> bool:
+    """Like ``is_random``, for what only accepts or refuses rows. Users' functions are stable there.
+
+    Otherwise a search with such a condition would have to try all trails.
+    """
+    calls = (c for c in _calls(tree) if not isinstance(c, s.FunctionCall) or is_known(c.name))
+    return any(map(_is_volatile, calls))
+
+
 def is_random_step(node: p.Plan) -> bool:
     """Whether a plan node or its inner plans are random, whatever its input is."""
     below = getattr(node, "input", None)
-    return is_random(tuple(part for part in parts(node) if part is not below))
+    judge = is_random_condition if isinstance(node, _CONDITIONS) else is_random
+    return judge(tuple(part for part in parts(node) if part is not below))
 
 
 def has_state(tree: Any) -> bool:

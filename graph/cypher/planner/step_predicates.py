@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.effects import is_random_condition
 from rayft.graph.cypher.plan import EDGE, FROM, STEP
 from rayft.graph.cypher.planner.context import (
     all_of,
@@ -50,7 +50,7 @@ def move_into_steps(
             continue
         needs = free_variables(each.predicate) - {each.variable}
         found = _elements(graph, edge, each, repeated)
-        if found is None or not needs <= bound or has_pattern(each) or is_random(each):
+        if found is None or not needs <= bound or has_pattern(each) or is_random_condition(each):
             left.append(predicate)
             continue
         column, parts, singles = found

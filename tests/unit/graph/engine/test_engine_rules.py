@@ -144,3 +144,19 @@ def test_each_path_gets_its_own_random_value(value: str) -> None:
 def test_the_table_of_effects_has_every_plan_node() -> None:
     nodes = {v for v in vars(p).values() if isinstance(v, type) and issubclass(v, p.Plan)}
     assert set(effects.NODES) == nodes - {p.Plan}
+
+
+@pytest.mark.parametrize(
+    "end",
+    [
+        "WHERE id(t) > @ RETURN DISTINCT t",
+        "WHERE all(r IN relationships(p) WHERE id(r) > @) RETURN count(*)",
+    ],
+)
+def test_a_users_function_in_a_condition_keeps_a_search_narrow(end: str) -> None:
+    def search(call: str) -> Any:
+        plan, _ = _outcome(f"MATCH p = (:S)-[*]->(t) {end}".replace("@", call))
+        (found,) = (step for step in effects.steps(plan) if isinstance(step, p.VariableExpand))
+        return found.reach, found.test is None
+
+    assert search("ticket()") == search("pi()") != search("rand()")
