@@ -88,8 +88,11 @@ class TemporalVector(Vector):
         if self._objects is None:
             objects = np.empty(len(self.cells), dtype=object)
             rows = np.flatnonzero(~self.null_mask())
+            made: dict[tuple[int, ...], Any] = {}  # an expansion repeats a value for many rows
             for row, cell in zip(rows.tolist(), self.cells[rows].tolist(), strict=True):
-                objects[row] = self._object(cell)
+                if (key := tuple(cell)) not in made:
+                    made[key] = self._object(cell)
+                objects[row] = made[key]
             self._objects = objects
         return self._objects
 

@@ -200,3 +200,8 @@ def test_large_values_behind_an_expansion_are_decoded_in_pieces(end: str) -> Non
             assert tracemalloc.get_traced_memory()[1] < 3_000_000  # all texts have 4,000,000
         finally:
             tracemalloc.stop()
+
+
+def test_rows_that_repeat_a_date_share_its_object() -> None:
+    days = _graph(True).root.node_property(np.arange(_ROWS), "local")
+    assert len(set(map(id, days.take(np.full(50, 1)).to_list()))) == 1
