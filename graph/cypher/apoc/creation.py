@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import itertools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -169,8 +168,7 @@ for _what, _argument, _column, _choose in (
 
 def _id(context: Context) -> int:
     """A negative id that nothing else of this run has."""
-    numbers: Iterator[int] = context.cache.setdefault("virtual entities", itertools.count(1))
-    return -next(numbers)
+    return next(context.virtual_ids())
 
 
 def virtual_node_of(context: Context, labels: Names, properties: Any) -> Node:

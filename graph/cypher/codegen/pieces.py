@@ -62,7 +62,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
     overlay = Overlay(writer.root, writer.allocator)
     with execution.budget.nested() as limits:
         steps_max = program.row_steps_max * rows.length
-        run = Run(overlay, limits, steps_max, lambda: replace(context, cache={}))
+        run = Run(overlay, limits, steps_max, context.without_cache)
         try:
             origins, values = program.function(run, overlay, parameters)
         except GIVEN_UP:

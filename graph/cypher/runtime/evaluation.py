@@ -15,8 +15,8 @@ column ``@request`` says which request a row belongs to.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
-from itertools import islice
+from dataclasses import dataclass, field, replace
+from itertools import count, islice
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -180,6 +180,15 @@ class Context:
     nesting: int = 0
     # What the run has met that its client should know.
     notifications: list[Notification] = field(default_factory=list)
+
+    def virtual_ids(self) -> Iterator[int]:
+        """The ids that this run has left for virtual nodes and relationships."""
+        ids: Iterator[int] = self.cache.setdefault(Context.virtual_ids, count(-1, -1))
+        return ids
+
+    def without_cache(self) -> Context:
+        """A context for a part of this run, which computes its values anew."""
+        return replace(self, cache={Context.virtual_ids: self.virtual_ids()})
 
     def notify(self, notifications: Iterable[Notification]) -> None:
         """Add notifications to the result, each once and no more than a person reads."""

@@ -8,14 +8,15 @@ makes columns of what they find. ``many`` searches for all rows of a chunk at on
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from itertools import compress
-from operator import ne
+from collections.abc import Callable, Iterator
+from heapq import merge
+from itertools import compress, islice, repeat
+from operator import itemgetter, ne
 from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, growing, pick, slices
+from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, growing, pick
 from rayft.graph.cypher.operators.paths.between import one_between
 from rayft.graph.cypher.operators.paths.breadth import Levels, Tree, all_between
 from rayft.graph.cypher.operators.paths.frontiers import Stepper
@@ -33,49 +34,15 @@ __all__ = ["Columns", "ShortestPathOperator"]
 
 Columns = tuple[str | None, str | None, str | None]  # relationships, path, total weight
 Found = tuple[Walks, FloatArray | None]
+_Path = tuple[int, PathRef, Any]  # with its row before it, and its total weight after it
+_row_of = itemgetter(0)
 
 # So many rows search together. Those that are given up try again in smaller groups, and then alone.
 _TOGETHER = (1 << 16, 256)
 _TOGETHER_MIN = 8
-
-
-class _Rows:
-    """Rows of output, gathered until they fill a chunk."""
-
-    __slots__ = ("_names", "_new_ends", "chunk", "paths", "rows", "totals")
-
-    def __init__(self, chunk: Chunk, names: Columns, new_ends: tuple[tuple[str, int], ...]) -> None:
-        self.chunk = chunk
-        self._names = names
-        self._new_ends = new_ends
-        self.rows: list[int] = []
-        self.paths: list[PathRef] = []
-        self.totals: list[float | int] = []
-
-    def add(self, rows: IntArray, walks: Walks, totals: list[Any]) -> None:
-        self.rows.extend(rows.tolist())
-        self.paths.extend(path_references(walks.nodes, walks.relationships))
-        self.totals.extend(totals)
-
-    def take(self) -> Chunk:
-        """What has been gathered, as a chunk in the order of the input."""
-        added: dict[str, Vector] = {}
-        relationship, path, total = self._names
-        for name, place in self._new_ends:
-            added[name] = Vector.of(Kind.NODE, [each.nodes[place] for each in self.paths])
-        if relationship is not None:
-            lists = [list(map(RelationshipRef, each.relationships)) for each in self.paths]
-            added[relationship] = Vector.objects(lists)
-        if path is not None:
-            added[path] = Vector(Kind.OBJECT, np.fromiter(self.paths, object))
-        if total is not None:
-            added[total] = Vector.from_values(self.totals)
-        rows = np.array(self.rows, dtype=np.int64)
-        self.rows, self.paths, self.totals = [], [], []
-        found = pick(self.chunk, rows, added)
-        return (
-            found.take(rows.argsort(kind="stable"), len(rows)) if self.chunk.length > 1 else found
-        )
+# Their paths are held until they are in order. A group is given up if that takes more memory.
+_HELD_BYTES_MAX = 64 << 20
+_PATH_BYTES, _NODE_BYTES = 200, 80
 
 
 class _Trails:
@@ -130,45 +97,78 @@ class ShortestPathOperator(Operator):
         self.count = count
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        ends = zip((self.source, self.target), self.bound, (0, -1), strict=True)
-        new = tuple((name, place) for name, bound, place in ends if not bound)
-        size = execution.chunk_rows
         for chunk in growing(self.input.stream(execution), execution):
-            rows = _Rows(chunk, self.names, new)
-            for owners, (walks, totals) in self._found(execution, chunk):
-                for start in range(0, len(walks), size):
-                    stop = start + size
-                    part = [] if totals is None else totals[start:stop].tolist()
-                    rows.add(owners[start:stop], walks.slice(start, stop), part)
-                    if len(rows.rows) >= size:
-                        yield from slices(rows.take(), size)
-            if rows.rows:
-                yield rows.take()
+            paths = self._found(execution, chunk)
+            while some := list(islice(paths, execution.chunk_rows)):
+                yield self._output(chunk, some)
 
-    def _found(self, execution: Execution, chunk: Chunk) -> Iterator[tuple[IntArray, Found]]:
-        """The paths of a chunk, with the row that each belongs to."""
+    def _output(self, chunk: Chunk, found: list[_Path]) -> Chunk:
+        rows, paths, totals = zip(*found, strict=True)
+        added: dict[str, Vector] = {}
+        relationship, path, total = self.names
+        for name, bound, place in zip((self.source, self.target), self.bound, (0, -1), strict=True):
+            if not bound:
+                added[name] = Vector.of(Kind.NODE, [each.nodes[place] for each in paths])
+        if relationship is not None:
+            lists = [list(map(RelationshipRef, each.relationships)) for each in paths]
+            added[relationship] = Vector.objects(lists)
+        if path is not None:
+            added[path] = Vector(Kind.OBJECT, np.fromiter(paths, object))
+        if total is not None:
+            added[total] = Vector.from_values(list(totals))
+        return pick(chunk, np.array(rows, dtype=np.int64), added)
+
+    def _found(self, execution: Execution, chunk: Chunk) -> Iterator[_Path]:
+        """The paths of a chunk in the order of its rows, which may have been sorted."""
         unknown: list[int | None] = [None] * chunk.length
         sources, targets = (
             self._known(chunk, name) if bound else unknown
             for name, bound in zip((self.source, self.target), self.bound, strict=True)
         )
+        trails, size = _Trails(sources, targets), execution.chunk_rows
+
+        def alone(rows: list[int]) -> Iterator[_Path]:
+            for row in rows:
+                execution.budget.check()
+                found = self._search(execution, chunk, row, sources[row], targets[row], trails)
+                for walks, totals in found:
+                    for start in range(0, len(walks), size):
+                        part = slice(start, start + size)
+                        paths = path_references(walks.nodes[part], walks.relationships[part])
+                        weights = repeat(None) if totals is None else totals[part].tolist()
+                        yield from zip(repeat(row), paths, weights, strict=False)
+
         ends = enumerate(zip(sources, targets, strict=True))
-        alone = [row for row, (a, b) in ends if (a is not None, b is not None) == self.bound]
-        if len(alone) >= _TOGETHER_MIN and self._may_search_together(execution, chunk):
-            waiting = [row for row in alone if sources[row] != targets[row]]
-            alone = [row for row in alone if sources[row] == targets[row]]
-            for size in _TOGETHER:
-                rows, waiting = np.array(waiting, dtype=np.int64), []
-                for start in range(0, len(rows), size):
-                    yield from self._together(execution, chunk, rows[start : start + size], waiting)
-                if len(rows) <= _TOGETHER[-1]:
-                    break
-            alone += waiting
-        trails = _Trails(sources, targets)
-        for row in alone:
-            execution.budget.check()
-            for found in self._search(execution, chunk, row, sources[row], targets[row], trails):
-                yield np.full(len(found[0]), row), found
+        rows = [row for row, (a, b) in ends if (a is not None, b is not None) == self.bound]
+        if len(rows) < _TOGETHER_MIN or not self._may_search_together(execution, chunk):
+            return alone(rows)
+        apart = [row for row in rows if sources[row] != targets[row]]
+        closed = [row for row in rows if sources[row] == targets[row]]
+        together = self._in_groups(execution, chunk, apart, _TOGETHER, alone)
+        return iter(merge(together, alone(closed), key=_row_of))
+
+    def _in_groups(
+        self,
+        execution: Execution,
+        chunk: Chunk,
+        rows: list[int],
+        sizes: tuple[int, ...],
+        alone: Callable[[list[int]], Iterator[_Path]],
+    ) -> Iterator[_Path]:
+        """The paths of some rows in order, by groups of the first of ``sizes`` that succeeds."""
+        if not sizes:
+            yield from alone(rows)
+            return
+        for start in range(0, len(rows), sizes[0]):
+            group = rows[start : start + sizes[0]]
+            paths, held_bytes, waiting = self._together(execution, chunk, group)
+            smaller = tuple(size for size in sizes if size < len(group))
+            rest = self._in_groups(execution, chunk, waiting, smaller, alone)
+            execution.budget.charge(held_bytes)
+            try:
+                yield from merge(paths, rest, key=_row_of)
+            finally:  # a LIMIT may need no more; ``release`` could raise
+                execution.budget.used_bytes -= held_bytes
 
     def _may_search_together(self, execution: Execution, chunk: Chunk) -> bool:
         steps = self.steps
@@ -181,9 +181,11 @@ class ShortestPathOperator(Operator):
         return plain and path_count(self.count, chunk, 0, execution) == 1
 
     def _together(
-        self, execution: Execution, chunk: Chunk, rows: IntArray, waiting: list[int]
-    ) -> Iterator[tuple[IntArray, Found]]:
-        """Search for some rows at once, and add those that are given up to ``waiting``."""
+        self, execution: Execution, chunk: Chunk, group: list[int]
+    ) -> tuple[list[_Path], int, list[int]]:
+        """Search for some rows at once: the sorted paths, their bytes, and the rows given up."""
+        budget, rows = execution.budget, np.array(group, dtype=np.int64)
+        before, room = budget.used_bytes, min(_HELD_BYTES_MAX, budget.left_bytes // 4)
         stepper = Stepper(execution, self.steps, chunk, reverse=False)
         searches = ManySearches(stepper, rows, every=self.every)
         names = compress((self.source, self.target), self.bound)
@@ -192,9 +194,19 @@ class ShortestPathOperator(Operator):
             found = searches.between(*ends)
         else:
             found = searches.everywhere(ends[0], backwards=self.bound[1])
+        held, held_bytes = [], 0
         for owners, walks in found:
-            yield owners, (walks, None)
-        waiting += searches.waiting.tolist()
+            held.append((owners, walks))
+            held_bytes += _PATH_BYTES * len(walks) + _NODE_BYTES * walks.nodes.size
+            if held_bytes > room:
+                budget.release(budget.used_bytes - before)
+                return [], 0, group
+        paths: list[_Path] = []
+        for owners, walks in held:
+            budget.check()
+            references = path_references(walks.nodes, walks.relationships)
+            paths += zip(owners.tolist(), references, repeat(None), strict=False)
+        return sorted(paths, key=_row_of), held_bytes, searches.waiting.tolist()
 
     def _known(self, chunk: Chunk, name: str) -> list[int | None]:
         vector, valid = entity_ids(chunk.columns[name], Kind.NODE)

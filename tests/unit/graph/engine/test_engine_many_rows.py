@@ -240,3 +240,25 @@ def test_merge_uses_the_index_of_a_label_that_it_fills() -> None:
     graph.engine = _ENGINE
     with _at_most("apply", calls=20):
         graph.run("FOREACH (i IN range(1, 2000) | MERGE (:N {id: i})-[:K]->())")
+
+
+def test_pieces_give_virtual_nodes_different_ids() -> None:
+    graph = _random(5, 3).fork()
+    graph.engine = _ENGINE
+    text = "CALL (o, i) { SET o.i = i RETURN apoc.create.vNode([], {i: o.i}) AS v } RETURN v"
+    assert len({node.id for node in graph.column(_ROWS + text, rows=40)}) == 40
+
+
+@pytest.mark.parametrize("ends", ["(a)", "(a), (b)"])
+def test_the_paths_of_sorted_rows_stay_in_order_over_many_chunks(ends: str) -> None:
+    graph = _random(12, 22).fork(chunk_rows=32)
+    graph.engine = _ENGINE
+    text = (
+        f"MATCH {ends} WITH * ORDER BY a.id LIMIT 999 "
+        "MATCH p = allShortestPaths((a)-[*0..]-(b)) RETURN a.id"
+    )
+    ids = graph.column(text)
+    assert ids == sorted(ids) and len(ids) > 100
+    for module, limit, value in ((many, "_ENTRIES_MAX", 90), (shortest, "_HELD_BYTES_MAX", 7_000)):
+        with patch.object(module, limit, value), patch.object(shortest, "_TOGETHER", (999, 9)):
+            assert graph.column(text) == ids
