@@ -277,7 +277,8 @@ def test_long_chains_of_and_are_shallow_and_keep_their_order() -> None:
 NAMES = [
     ("n", "n"),
     ("`n m`", "n m"),
-    ("(n)", "(n)"),
+    ("(n)", "n"),
+    ("(n.x)", "(n.x)"),
     ("n.x", "n.x"),
     ("  n . x  ", "n . x"),
     ("n.x AS y", "y"),
