@@ -71,12 +71,10 @@ def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> lis
     return found
 
 
-def _status(transaction: OpenTransaction) -> str:
-    if transaction.is_aborted():
-        return "Terminated"
+def _status_details(transaction: OpenTransaction) -> str | None:
     if transaction.has_locks and (names := transaction.database.locks.blockers(transaction)):
         return f"Blocked by: [{', '.join(names)}]"
-    return transaction.stage.value
+    return None
 
 
 def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
@@ -93,9 +91,10 @@ def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
         "" if statement is None else statement.query[:_QUERY_CHARS_MAX],
         began.iso_format() + "Z",
         milliseconds,
-        _status(transaction),
+        "Terminated" if transaction.is_aborted() else transaction.stage.value,
         transaction.idempotency_key.decode("utf-8", "replace"),
         executor.guard.name(request),
         None if (job := transaction.job) is None else job.shown(),
         request.database if transaction.database.record is SYSTEM else transaction.database_name,
+        _status_details(transaction),
     ]

@@ -22,6 +22,7 @@ ROW = (
     "username",
     "job",  # for gds.listProgress: id, name and progress, or None
     "database",
+    "details",  # whose locks it waits for, or None
 )
 
 

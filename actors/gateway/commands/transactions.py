@@ -195,7 +195,7 @@ def _shown(row: dict[str, Any], server: int, client: BoltClient | None, version:
         Duration(milliseconds=row["milliseconds"]),
         key if client is None else client.metadata | key,
         server,
-        *[None] * (len(_COLUMNS) - len(_SHOWN)),
+        *map({"statusDetails": row.get("details")}.get, MORE_COLUMNS["transactions"]),
     ]
 
 

@@ -43,7 +43,7 @@ SHOWN_COLUMNS: Final = {
 }
 # What only YIELD gives.
 MORE_COLUMNS: Final = {
-    # Neo4j knows these besides; they are null here, for statements that name them.
+    # Neo4j knows these besides; all but statusDetails are null here.
     "transactions": (
         "cpuTime",
         "waitTime",

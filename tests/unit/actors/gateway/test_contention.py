@@ -38,13 +38,13 @@ def patient_locks(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def wait_until_blocked(driver: neo4j.Driver, query: str) -> None:
     """Return when SHOW TRANSACTIONS says that ``query`` waits for the one idle transaction."""
-    show = "SHOW TRANSACTIONS YIELD currentQuery, status, transactionId"
+    show = "SHOW TRANSACTIONS YIELD currentQuery, status, statusDetails, transactionId"
     deadline = time.monotonic() + 30
     with driver.session() as session:
         while True:
             rows = session.run(show).values()
-            holders = ", ".join(name for text, _, name in rows if not text)
-            if [query, f"Blocked by: [{holders}]"] in [row[:2] for row in rows]:
+            holders = ", ".join(name for text, *_, name in rows if not text)
+            if [query, "Blocked", f"Blocked by: [{holders}]"] in [row[:3] for row in rows]:
                 return
             assert time.monotonic() < deadline, rows
 
