@@ -38,7 +38,7 @@ class EntriesFound:
     entries: tuple[Entry, ...] | None
     committed: int  # the newest index that is known to be committed
     begin: int  # a reader may begin behind this index: it is the newest at which a command ends
-    amid: bool = False  # the first of the entries goes on with a command
+    first_fragment: Entry | None = None  # of the command that the entries go on with, if any
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,17 +57,22 @@ class EntriesAsked:
 def find_entries(log: RaftLog, asked: EntriesAsked) -> EntriesFound:
     """Look up the committed entries that an ``EntriesAsked`` event asks for."""
     committed = log.commit_index
-    begin = committed
-    while begin > log.base_index and log.entry(begin).kind == EntryKind.FRAGMENT:
-        begin -= 1
     entries: tuple[Entry, ...] | None = None
-    amid = False
+    first_fragment = None
     if asked.after >= committed:  # this server may not have heard yet what another one has said
         entries = ()
     elif asked.after >= log.base_index:
         entries = log.slice(asked.after + 1, committed, asked.bytes_max, ENTRIES_MAX)
-        amid = asked.after > log.base_index and log.entry(asked.after).kind == EntryKind.FRAGMENT
-    return EntriesFound(entries, committed, begin, amid)
+        if (end := _last_end(log, asked.after)) < asked.after:
+            first_fragment = log.entry(end + 1)
+    return EntriesFound(entries, committed, _last_end(log, committed), first_fragment)
+
+
+def _last_end(log: RaftLog, index: int) -> int:
+    """The newest index up to ``index`` that is not in the middle of a command."""
+    while index > log.base_index and log.entry(index).kind == EntryKind.FRAGMENT:
+        index -= 1
+    return index
 
 
 def whole_count(entries: Iterable[Entry]) -> int:

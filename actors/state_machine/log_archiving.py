@@ -130,16 +130,20 @@ class LogArchiving:
 
 def _without_users(found: EntriesFound) -> Iterator[Entry]:
     """Yield the entries with changes of users blanked out, to keep password hashes out."""
-    amid = found.amid
+    first = found.first_fragment
     for entry in found.entries or ():
-        # The end of a long command may begin with any bytes.
-        if entry.kind == EntryKind.COMMAND and not amid and log_commands.is_about_users(entry.data):
+        first = first or entry  # the later entries of a long command may begin with any bytes
+        is_command = entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND)
+        if not is_command or not log_commands.is_about_users(first.data):
+            yield entry
+        elif entry is first:
             _, time_ms = log_commands.join([entry.data])
             ((_, nothing),) = log_commands.split(log_commands.DIGEST_ASKED, time_ms)
             yield entry._replace(data=nothing)
         else:
-            yield entry
-        amid = entry.kind == EntryKind.FRAGMENT
+            yield entry._replace(data=b"")
+        if entry.kind != EntryKind.FRAGMENT:
+            first = None
 
 
 def _number(context: RequestContext, name: str, least: int = 0) -> int:

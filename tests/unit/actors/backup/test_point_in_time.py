@@ -47,9 +47,19 @@ from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 from rayft.actors.rpc.replies import Status
 from rayft.actors.rpc.requests import BackupLog, ChangeDatabases
 from rayft.actors.state_machine import log_archiving
-from rayft.actors.state_machine.committed_entries import EntriesAsked, find_entries
+from rayft.actors.state_machine.committed_entries import (
+    CommandAssembler,
+    EntriesAsked,
+    find_entries,
+)
 from rayft.actors.state_machine.log_archiving import LATE_SECONDS
-from rayft.actors.state_machine.log_commands import TransactionId, UsersChanged, encode_users, split
+from rayft.actors.state_machine.log_commands import (
+    DIGEST_ASKED,
+    TransactionId,
+    UsersChanged,
+    encode_users,
+    split,
+)
 from rayft.actors.storage.backup_file import BackupHead, LogPlace, write_graph
 from rayft.actors.storage.backup_manifest import Job
 from rayft.actors.storage.log_file import read_log_file
@@ -398,6 +408,25 @@ def test_no_password_is_archived(world: World) -> None:
     files = [read_log_file(world.place.read(name)) for name in world.place.log_names()]
     entries = [entry for _, found in files for entry in found]
     assert len(entries) >= 2 and not any(b"scrypt" in entry.data for entry in entries)
+
+
+@pytest.mark.parametrize("piece_bytes", [1, log_archiving.PIECE_BYTES])
+def test_an_old_archiver_gets_no_hash_of_a_long_change(
+    world: World, monkeypatch: pytest.MonkeyPatch, piece_bytes: int
+) -> None:
+    monkeypatch.setattr(log_archiving, "PIECE_BYTES", piece_bytes)
+    users = tuple(User(f"u{n}", f"$scrypt$ln=1,r=1,p=1$ZZZZ${'Z' * 1_000}", 7) for n in range(600))
+    payload = encode_users(UsersChanged(UserChange(users), TransactionId(1, 2, 3)))
+    world.archiver.turn()
+    world.machines.append(*split(payload, 1_000))
+    world.machines.feed()
+    world.write()
+    world.archiver.turn()
+    files = [read_log_file(world.place.read(name)) for name in world.place.log_names()]
+    entries = [entry for _, found in files for entry in found]
+    assert not any(b"scrypt" in entry.data for entry in entries)
+    commands = CommandAssembler().of(entries)
+    assert [one.time_ms for one in commands if one.payload == DIGEST_ASKED] == [1_000]
 
 
 def test_users_are_archived_without_their_hashes(world: World) -> None:
