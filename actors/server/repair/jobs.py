@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Generator
 from concurrent.futures import Future
-from typing import TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from rayft.actors.server.worker import Task
 
@@ -21,10 +21,14 @@ class Runner:
         self._submit = submit
         self._spawn = spawn
         self._job: Job[None] | None = None
+        self._abandoned: Future[Any] | None = None  # the thread's result that nobody awaits
 
     @property
     def is_busy(self) -> bool:
-        return self._job is not None
+        """Whether a job runs, or the thread of a cancelled one, which may still write its files."""
+        if self._abandoned is not None and self._abandoned.done():
+            self._abandoned = None
+        return self._job is not None or self._abandoned is not None
 
     def start(self, job: Job[None]) -> None:
         assert self._job is None
@@ -56,6 +60,10 @@ class Runner:
             self._submit(self.resume)
 
         self._spawn("repair", run)
-        while not future.done():
-            yield
+        try:
+            while not future.done():
+                yield
+        except GeneratorExit:
+            self._abandoned = future
+            raise
         return future.result()
