@@ -328,14 +328,16 @@ class Replica:
 
     def _restore_branches(self, parent: Database, branches: RestoredBranches, index: int) -> None:
         self._change_databases(DatabasesChanged(branches.change, log_commands.NOBODY), index)
-        numbers = (n for one in branches.change.stored for n in (~one.number, one.number))
-        for number, top in zip(numbers, branches.tops, strict=True):
-            if (database := self.databases.get(number)) is None:
+        pairs = zip(branches.tops[::2], branches.tops[1::2], strict=True)
+        for record, tops in zip(branches.change.stored, pairs, strict=True):
+            if (branch := self.databases.get(record.number)) is None:
                 continue
-            with self._unless_damaged(database):
-                lend = unfilled_index if number < 0 else partial(index_from, parent.head)
-                database.reset(database.record, self.restore_parts.branch(top, lend))
-                parent.note_branch_ids(database.view())
+            with self._unless_damaged(branch):  # a base is never suspended without its branch
+                for number, top in zip((~record.number, record.number), tops, strict=True):
+                    database = self._numbered(number)
+                    lend = unfilled_index if number < 0 else partial(index_from, parent.head)
+                    database.reset(database.record, self.restore_parts.branch(top, lend))
+                    parent.note_branch_ids(database.view())
         if parent.ids is not None:  # the leader has held all writes for this entry
             parent.ids.skip_to(*parent.branch_ids)
         for record in branches.change.stored:

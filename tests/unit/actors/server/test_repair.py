@@ -15,11 +15,15 @@ from rayft.actors.databases.changes import (
     DropDatabase,
     encode_change,
 )
+from rayft.actors.databases.directory import DirectoryChange
 from rayft.actors.rpc import requests
 from rayft.actors.rpc.replies import Status
 from rayft.actors.server.repair import lending
 from rayft.actors.server.repair.fetching import PartialCopy
+from rayft.actors.state_machine.log_commands import RestoredBranches
+from rayft.actors.storage.damage import raise_damage
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.store import Root
 from tests.checkers.integrity import check_integrity
 from tests.life.disks import damaged_places, flip, places_of, scrub
 
@@ -185,6 +189,19 @@ def test_a_branch_builds_the_index_that_its_damaged_parent_cannot_lend() -> None
     cluster.checkpoint(server)
     flip(server, places_of(server, "one", whole=False)[0], Random(1))
     assert server.start().machine.replica.databases.named("one@b").view().node_count == 50
+
+
+def test_a_server_starts_after_the_base_of_a_restored_branch_was_damaged() -> None:
+    cluster = Cluster(1)
+    cluster.change(CreateBranch("one@b"))
+    server = cluster.leader()
+    replica = server.machine.replica
+    branch = replica.databases.named("one@b")
+    replica.restore_parts.branch = lambda top, _: Root() if top else raise_damage(top, "injected")
+    restored = RestoredBranches(change=DirectoryChange((branch.record,)), tops=(b"", b"good"))
+    replica._restore_branches(branch.parent, restored, replica.applied_index)
+    server.assembly.snapshots.write(*replica.capture())
+    assert server.start().machine.replica.databases.suspended == {branch.record.number}
 
 
 def test_a_new_server_gets_the_other_databases_of_a_damaged_one() -> None:
