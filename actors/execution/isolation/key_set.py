@@ -6,7 +6,7 @@ import numpy as np
 
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.writes.conflict_keys import SET_KEYS_MAX, ConflictKeys, opposite, opposites
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["KeySet", "as_array"]
 
@@ -58,6 +58,16 @@ class KeySet:
         found._small = opposites(self._small)
         if self._arrays:
             found._arrays = tuple([distinct(opposite(keys)) for keys in self._arrays])
+        return found
+
+    def __contains__(self, key: int) -> bool:
+        return key in self._small or any(among(np.array([key]), own)[0] for own in self._arrays)
+
+    def contains_each(self, keys: IntArray) -> BoolArray:
+        """For each of ``keys``, whether it is in this set."""
+        found = np.fromiter((key in self._small for key in keys.tolist()), np.bool_, len(keys))
+        for own in self._arrays:
+            found |= among(keys, own)
         return found
 
     def meets(self, other: KeySet) -> bool:

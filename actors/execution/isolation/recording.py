@@ -32,9 +32,17 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.engine import Engine, Prepared, Result, Transaction
 from rayft.graph.errors import ConflictError, GraphError, LimitError
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.entity_changes import NewNode, NewRelationship
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.write_set import Counters, WriteSet
-from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
+from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.writes.conflict_keys import (
+    SET_KEYS_MAX,
+    ConflictKeys,
+    conflict_keys,
+    merged_at,
+    unique_keys,
+)
 from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["Recording", "Written"]
@@ -127,6 +135,7 @@ class Written(Struct):
     _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # of each statement
     _steps: int = 0
     _merged: int = 0
+    _merged_nodes: KeySet | None = None  # the ids of the nodes that MERGE has created
 
     def add_statement(self, whole: WriteSet) -> tuple[ConflictKeys, ConflictKeys]:
         """Add and return both kinds of keys of the steps that ``whole`` has gained."""
@@ -134,11 +143,33 @@ class Written(Struct):
         if self._steps:
             new = WriteSet(whole.steps[self._steps :], whole.merged[self._merged :])
         self._steps, self._merged = len(whole.steps), len(whole.merged)
-        self._keys.append((conflict_keys(new), unique_keys(self.root, new)))
+        entities = conflict_keys(new)
+        if new.merged:
+            entities = self._with_merges(entities, new)
+        self._keys.append((entities, unique_keys(self.root, new)))
         keys = self._keys[-1]
         if len(self._keys) > _UNJOINED_MAX:
             self.joined()
         return keys
+
+    def _with_merges(self, entities: ConflictKeys, new: WriteSet) -> ConflictKeys:
+        """Add the keys of MERGEs to nodes that the MERGE of an earlier statement has created."""
+        nodes = self._merged_nodes = self._merged_nodes or KeySet()
+        keys = KeySet(entities)
+        for step in new.merged if nodes else ():
+            if isinstance(step, NewRelationship):
+                ends = (step.source, step.target), (step.target, step.source)
+                keys.add({merged_at(end) for end, other in ends if other in nodes})
+            elif isinstance(step, CreateRelationships):
+                for near, far in (step.sources, step.targets), (step.targets, step.sources):
+                    found = distinct(merged_at(near[nodes.contains_each(far)]))
+                    keys.add(found if len(found) > SET_KEYS_MAX else set(found.tolist()))
+        for step in new.merged:
+            if isinstance(step, NewNode):
+                nodes.add({step.id})
+            elif isinstance(step, CreateNodes):
+                nodes.add(distinct(step.ids))
+        return keys.joined()
 
     def joined(self) -> tuple[ConflictKeys, ConflictKeys]:
         """Both kinds of keys of all statements."""

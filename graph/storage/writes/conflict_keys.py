@@ -36,7 +36,15 @@ from rayft.graph.storage.writes.entity_checks import claimed_keys
 from rayft.graph.storage.writes.outcome import outcome
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["SET_KEYS_MAX", "ConflictKeys", "conflict_keys", "opposite", "opposites", "unique_keys"]
+__all__ = [
+    "SET_KEYS_MAX",
+    "ConflictKeys",
+    "conflict_keys",
+    "merged_at",
+    "opposite",
+    "opposites",
+    "unique_keys",
+]
 
 # A set, or an ascending array if there are more than SET_KEYS_MAX. A set of a million keys would be
 # made in one go, during which no other thread of the process runs.
@@ -74,6 +82,11 @@ def conflict_keys(write_set: WriteSet) -> ConflictKeys:
         return _keys_of_changes(changes, write_set.merged)
     keys = _keys_of_columns(write_set)
     return keys if len(keys) > SET_KEYS_MAX else set(keys.tolist())
+
+
+def merged_at(nodes: Keys) -> Keys:
+    """The key, or keys, of a MERGE between existing ``nodes`` and nodes that MERGE has created."""
+    return nodes | _MERGED_AT
 
 
 def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:

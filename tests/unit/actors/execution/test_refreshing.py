@@ -248,3 +248,19 @@ def test_merges_of_relationships_wait_if_they_could_find_each_other(
         assert (bench.answer(bench.send(second, query)) == WAITS) == (copies == 1)
         assert bench.end(first) == bench.end(second) == []
         assert bench.do("RETURN COUNT { ()-->() }") == [[copies * rows]]
+
+
+@pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER])
+@pytest.mark.parametrize("link", ["(a)-[:R]->(c)", "(c)-[:R]->(a)"])
+@pytest.mark.parametrize(("clause", "copies"), [("MERGE", 1), ("CREATE", 2)])
+def test_a_merge_to_a_node_that_an_earlier_statement_merged_is_not_doubled(
+    way: policy.Policy, link: str, clause: str, copies: int
+) -> None:
+    bench = Bench(way, serializable=False)
+    leaf, attach = f"{clause} (:Leaf)", f"MATCH (a:N {{id: 1}}), (c:Leaf) MERGE {link}"
+    first, second = bench.open(leaf, attach), bench.open(leaf)
+    attaching = bench.send(second, attach)
+    bench.end(first)
+    assert bench.answer(attaching) == ("Outdated" if copies == 1 else [])
+    bench.end(second)
+    assert bench.do("RETURN COUNT { ()-->() }") == [[copies]]
