@@ -11,6 +11,7 @@ As a program, this module is Ray's own command (``ray start ...``) with this cha
 
 from __future__ import annotations
 
+import os
 import shlex
 import subprocess
 import sys
@@ -19,9 +20,11 @@ from typing import Any
 
 from rayft.actors.launch.quiet_agent import ADDRESS, DASHBOARD_PORTS, ENVIRONMENT_PORTS, PORT
 from rayft.actors.launch.worker_forks import PREPARED, ForkServer, can_fork_workers
+from rayft.actors.prctl import end_with_parent
 
-__all__ = ["leave_out_dashboard", "with_quiet_agent"]
+__all__ = ["PARENT", "leave_out_dashboard", "with_quiet_agent"]
 
+PARENT = "RAYFT_NODE_PARENT"  # the variable with the id of the process that a node ends with
 _HERE = Path(__file__).parent
 # Commands other than ``ray start``. With Ray Serve installed they take seconds to import.
 _NOT_ASKED = ("ray.serve.scripts", "ray.util.state.state_cli", "ray.dashboard.modules.job.cli")
@@ -95,6 +98,9 @@ def with_quiet_agent(
 
 
 if __name__ == "__main__":
+    end_with_parent()
+    if os.environ.pop(PARENT, None) not in (None, str(os.getppid())):
+        sys.exit("the command that started this node has ended")
     modules: dict[str, Any] = sys.modules
     modules.update(dict.fromkeys(_NOT_ASKED))  # Ray's command does without them
     leave_out_dashboard()

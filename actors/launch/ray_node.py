@@ -35,12 +35,11 @@ from rayft.actors.addresses import write_host_port
 from rayft.actors.config import Member, is_loopback
 from rayft.actors.errors import RayftError
 from rayft.actors.launch.former_nodes import sign_off_former_nodes
-from rayft.actors.launch.lean_ray import leave_out_dashboard
+from rayft.actors.launch.lean_ray import PARENT, leave_out_dashboard
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
 from rayft.actors.launch.worker_start import JOB_FILE
 from rayft.actors.pickled_names import use_released_names
-from rayft.actors.prctl import end_with_parent
 
 __all__ = [
     "NAMESPACE",
@@ -307,6 +306,8 @@ class RayNode:
         elif sys.platform == "linux":  # Ray has it nowhere else: a head that comes back is new
             environment["RAY_gcs_storage"] = "rocksdb"
             environment["RAY_gcs_storage_path"] = str(gcs_directory)
+        # No preexec_fn: gRPC would start threads in the fork, which abort when its files close.
+        environment[PARENT] = str(os.getpid())
         with output.open("wb") as file:
             process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
                 command,
@@ -315,7 +316,6 @@ class RayNode:
                 stderr=subprocess.STDOUT,
                 stdin=subprocess.DEVNULL,
                 start_new_session=True,
-                preexec_fn=end_with_parent,  # the main thread, before any other
             )
         node = RayNode(process, temporary, "", member.server_id == head.server_id)
         try:
