@@ -46,3 +46,5 @@ __all__ = [
 
 for _name in __all__:
     globals()[_name].__module__ = "rayft"
+for _base in Database.__bases__:  # help() names them, too
+    _base.__module__ = "rayft"
