@@ -12,6 +12,9 @@ of its creation, and a MERGE of a relationship to it reads nothing of other rows
 node by the same labels and keys give the same in any order, if equal values are also the same: a
 guard makes sure that there is no 1.0 beside a 1.
 
+A uniqueness constraint sees the values of all rows, also one that each row holds only for a while.
+So these exceptions do not apply where a row may replace a value that it has written.
+
 What a node reads and what a write does is defined in ``../effects.py``. ``SET n += row`` is the
 exception: its keys are in the data. So it gets a *guard*, which looks at the maps of a chunk before
 it runs: none may have a key that anybody else looks at, unless ``n`` was found by it with the same
@@ -22,7 +25,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
@@ -183,29 +186,89 @@ def _exact_values(values: dict[str, s.Expression]) -> p.Guard:
     return p.Guard(s.MapLiteral(tests), tuple((key, s.Literal(True)) for key in values))
 
 
+class _Written(NamedTuple):
+    """A property that a write sets or removes. The key ``None`` stands for any."""
+
+    subject: s.Expression
+    key: str | None
+    own: bool  # the row has certainly created the subject
+
+
+def _keys(properties: s.Expression | None) -> list[str | None]:
+    if isinstance(properties, s.MapLiteral):
+        return [key for key, _ in properties.items]
+    return [] if properties is None else [None]
+
+
+def _written(node: p.Plan) -> Iterator[_Written]:
+    if isinstance(node, p.Apply) and node.writes:
+        for inner in steps(node.inner):
+            yield from _written(inner)
+    if isinstance(node, (p.Create, p.Merge)):
+        made: tuple[Any, ...] = (*node.nodes, *node.relationships)
+        for new in made:
+            for key in _keys(new.properties):
+                yield _Written(s.Variable(new.variable), key, True)
+    if isinstance(node, p.Update):
+        yield from _written_by_items(node.items, _created(node))
+    if isinstance(node, p.Merge):
+        yield from _written_by_items(node.on_create, _made_by(node))
+        yield from _written_by_items(node.on_match, set())
+
+
+def _written_by_items(items: tuple[p.UpdateItem, ...], created: set[str]) -> Iterator[_Written]:
+    for item in items:
+        own = isinstance(item.subject, s.Variable) and item.subject.name in created
+        if item.action == "merge":
+            yield from (_Written(item.subject, key, own) for key in _keys(item.value))
+        elif item.action != "add_labels":  # a node that loses a label leaves its constraints
+            yield _Written(item.subject, item.key if item.action == "property" else None, own)
+
+
+def _may_replace(written: list[_Written]) -> bool:
+    """Whether a property of something new may be written twice."""
+    own: dict[s.Expression, list[str | None]] = {}
+    for each in written:
+        if each.own:
+            own.setdefault(each.subject, []).append(each.key)
+    others = {each.key for each in written if not each.own}  # their subjects may be new, too
+    groups = ([*keys, *others] for keys in own.values())
+    return any(len(set(keys)) < len(keys) or (None in keys and len(keys) > 1) for keys in groups)
+
+
+def _replaces(nodes: list[p.Plan]) -> bool:
+    """Whether SET or REMOVE names a property that CREATE has given to the same variable."""
+    given = [each for node in nodes if isinstance(node, p.Create) for each in _written(node)]
+    changed = (each for node in nodes if isinstance(node, p.Update) for each in _written(node))
+    return any(each.key is not None and each in given for each in changed)
+
+
 class _Judge:
     """Decides whether a write in an inner plan is noticed, or undone, by another part of it."""
 
     def __init__(self, inner: p.Plan, plain: frozenset[str]) -> None:
         self.nodes = list(steps(inner))
         self.plain = plain
+        self._strict = _may_replace([each for node in self.nodes for each in _written(node)])
         self._merges = {id(node): self._merged_by(node) for node in self.nodes}
 
     def guards(self) -> tuple[p.Guard, ...] | None:
         """What must hold for a chunk to run at once; ``None`` if no chunk may."""
         if self._deletes_what_it_finds():
             return ()
+        if _replaces(self.nodes):
+            return None
         found: list[p.Guard] = []
         exact: list[p.Guard] = []
         for write in self.nodes:
             if not is_write(write):
                 continue
-            shared = _without_own_items(write)
+            shared = write if self._strict else _without_own_items(write)
             done, maps = done_by(shared), self._maps(shared)
             if maps:
                 rest = replace(write, items=tuple(i for i in shared.items if i not in maps))  # type: ignore[call-arg, attr-defined]
                 done = done_by(rest)
-            twins = self._twins(write)
+            twins = [] if self._strict else self._twins(write)
             touched = self._touched_by_others((write, *twins))
             if twins:
                 exact.append(_exact_values(self._merges[id(write)]))
@@ -259,9 +322,9 @@ class _Judge:
         own = set(map(id, writes))
         for other in self.nodes:
             if id(other) not in own:
-                marks |= read_by(_without_own_search(other), self.plain)
+                marks |= read_by(other if self._strict else _without_own_search(other), self.plain)
                 if is_write(other):
-                    marks |= changed_by(_without_own_items(other))
+                    marks |= changed_by(other if self._strict else _without_own_items(other))
         return marks
 
     def _maps(self, write: p.Plan) -> list[p.UpdateItem]:

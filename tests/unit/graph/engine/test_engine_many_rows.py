@@ -262,3 +262,28 @@ def test_the_paths_of_sorted_rows_stay_in_order_over_many_chunks(ends: str) -> N
     for module, limit, value in ((many, "_ENTRIES_MAX", 90), (shortest, "_HELD_BYTES_MAX", 7_000)):
         with patch.object(module, limit, value), patch.object(shortest, "_TOGETHER", (999, 9)):
             assert graph.column(text) == ids
+
+
+@pytest.mark.parametrize(
+    "body",
+    [
+        "CREATE (a:N {id: -999}) SET a.id = i RETURN a.id",
+        "CREATE (a:N {id: -999}) SET a.id = i RETURN i",
+        "CREATE (a:N {id: -999}) SET a = {id: i} RETURN a.id",
+        "CREATE (a:N {id: -999}) SET a += m RETURN a.id",
+        "CREATE (a:N $given) SET a.id = i RETURN a.id",
+        "CREATE (a:N {id: -999}) REMOVE a.id RETURN coalesce(a.id, i)",
+        "CREATE (a:N) SET a.id = -999 SET a.id = i RETURN a.id",
+        "CREATE (a:N) SET a.id = -999 REMOVE a:N RETURN a.id + 999 + i",
+        "CREATE (a:N) SET a.id = -999 WITH a AS b, i SET b.id = i RETURN i",
+        "CREATE (a:N) SET a.id = -999 FOREACH (j IN [i] | SET a.id = j) RETURN i",
+        "MERGE (a:N {k: i}) ON CREATE SET a.id = -999 SET a.id = i RETURN i",
+        "CREATE ()-[a:K {id: -999}]->() SET a.id = i RETURN a.id",
+    ],
+)
+def test_each_row_may_hold_the_same_unique_value_for_a_while(body: str) -> None:
+    graph = _random(5, 3).fork()
+    graph.engine = _ENGINE
+    graph.run("CREATE CONSTRAINT FOR ()-[k:K]-() REQUIRE k.id IS UNIQUE")
+    text = f"UNWIND range(50, 99) AS i WITH i, {{id: i}} AS m CALL (i, m) {{ {body} AS x }}"
+    assert graph.column(f"{text} RETURN x", given={"id": -999}) == list(range(50, 100))
