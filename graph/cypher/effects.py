@@ -43,6 +43,7 @@ __all__ = [
     "read_by_function",
     "reads_structure",
     "steps",
+    "tells_duplicates_apart",
 ]
 
 Mark = tuple[str, str | None]
@@ -155,15 +156,29 @@ def is_random_condition(tree: Any) -> bool:
 
     Otherwise a search with such a condition would have to try all trails.
     """
-    calls = (c for c in _calls(tree) if not isinstance(c, s.FunctionCall) or is_known(c.name))
-    return any(map(_is_volatile, calls))
+    return any(_is_volatile(call) and not _is_users(call) for call in _calls(tree))
 
 
 def is_random_step(node: p.Plan) -> bool:
     """Whether a plan node or its inner plans are random, whatever its input is."""
+    return is_random(_without_input(node))
+
+
+def tells_duplicates_apart(node: p.Plan) -> bool:
+    """Whether a plan node is so random that it needs each of several equal rows.
+
+    A user's function that has arguments is taken to depend on them alone. Otherwise a search for
+    its distinct values would have to try all trails.
+    """
+    own = _without_input(node)
+    if isinstance(node, _CONDITIONS):
+        return is_random_condition(own)
+    return any(_is_volatile(c) and not (_is_users(c) and c.arguments) for c in _calls(own))
+
+
+def _without_input(node: p.Plan) -> tuple[Any, ...]:
     below = getattr(node, "input", None)
-    judge = is_random_condition if isinstance(node, _CONDITIONS) else is_random
-    return judge(tuple(part for part in parts(node) if part is not below))
+    return tuple(part for part in parts(node) if part is not below)
 
 
 def has_state(tree: Any) -> bool:
@@ -173,7 +188,7 @@ def has_state(tree: Any) -> bool:
 
 def is_row_wise(node: p.Plan) -> bool:
     """Whether a row that comes again gives the same rows again, and has no other effect."""
-    return NODES[type(node)].row_wise and not is_write(node) and not is_random_step(node)
+    return NODES[type(node)].row_wise and not is_write(node) and not tells_duplicates_apart(node)
 
 
 def _calls(tree: Any) -> Iterator[Any]:
@@ -183,6 +198,10 @@ def _calls(tree: Any) -> Iterator[Any]:
         if isinstance(part, (s.FunctionCall, s.CallProcedure, p.ProcedureCall)):
             yield part
         stack.extend(parts(part))
+
+
+def _is_users(call: Any) -> bool:
+    return isinstance(call, s.FunctionCall) and not is_known(call.name)
 
 
 def _is_volatile(call: Any) -> bool:

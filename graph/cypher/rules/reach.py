@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import is_random_step, is_row_wise
+from rayft.graph.cypher.effects import is_row_wise, tells_duplicates_apart
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import PathMode
 
@@ -55,7 +55,7 @@ def ignores_duplicates(plan: p.Plan) -> bool:
     """Whether a node gives the same for rows that come once as for rows that come again."""
     if isinstance(plan, p.Aggregation):
         once = all(item.distinct or item.function in IGNORE_DUPLICATES for item in plan.aggregates)
-        return once and not is_random_step(plan)
+        return once and not tells_duplicates_apart(plan)
     return isinstance(plan, p.Distinct)
 
 

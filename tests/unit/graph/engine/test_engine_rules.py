@@ -106,7 +106,8 @@ def _graph() -> Graph:
         "CREATE (s:S), (t:T)-[:R]->(:U) "
         "FOREACH (i IN range(1, 5) | CREATE (s)-[:R]->(:M {i: i})-[:R]->(t))",
     )
-    graph.engine = Engine(functions={"ticket": ticket})
+    stable = user_function(describe_function("my.f", ("x",), 1, ""), 1, 1, lambda *_: 1)
+    graph.engine = Engine(functions={"ticket": ticket, "my.f": stable})
     graph.engine.code_generation = NEVER
     return graph
 
@@ -160,3 +161,25 @@ def test_a_users_function_in_a_condition_keeps_a_search_narrow(end: str) -> None
         return found.reach, found.test is None
 
     assert search("ticket()") == search("pi()") != search("rand()")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "MATCH (s)-[*]->(t) RETURN DISTINCT @(t)",
+        f"{PATHS} RETURN count(DISTINCT @(t)), max(@(1))",
+        f"{PATHS} UNWIND [@(t)] AS u RETURN DISTINCT u",
+        f"{PATHS} CALL (t) {{ RETURN @(t) AS u }} RETURN DISTINCT u",
+        f"{PATHS} RETURN @(t), min(length(p))",
+        f"{CHAIN} RETURN DISTINCT @(t)",
+    ],
+)
+def test_a_users_function_of_the_ends_needs_no_paths(
+    text: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def shape(call: str) -> list[Any]:
+        plan, _ = _outcome(text.replace("@(", call))
+        return [(type(step), getattr(step, "reach", None)) for step in effects.steps(plan)]
+
+    monkeypatch.setattr(ends, "_WALKS_MIN", 0)
+    assert shape("my.f(") == shape("valueType(") != shape("my.f(ticket() = ")
