@@ -28,6 +28,7 @@ from rayft.graph.storage.write_set import Counters
 from rayft.graph.storage.writes.index_upkeep import (
     enter_new,
     entries_before,
+    remove_entries,
     replace_entries,
     update_entries,
 )
@@ -152,10 +153,9 @@ def _delete_node(root: IndexReads, change: NodeDeleted, counters: Counters) -> N
     if node not in root.alive:
         return
     labels = root.labels_of(node)
-    before = entries_before(root, indexes_on(root, labels), node)
+    remove_entries(root, indexes_on(root, labels), node)
     for label in labels:
         root.own_labels().put(root.label_names.ids[label], node, None)
-    update_entries(root, before)
     root.own_node_columns().erase_one(node)
     root.own_alive().remove_one(node)
     counters.nodes_deleted += 1
@@ -166,11 +166,10 @@ def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters
     if row is None:
         return
     number, source, target = row
-    indexes = root.schema.by_type.get(root.type_names.names[number])
-    before = entries_before(root, indexes, change.id) if indexes else []
+    if indexes := root.schema.by_type.get(root.type_names.names[number]):
+        remove_entries(root, indexes, change.id)
     table = root.own_table()
     table.erase_one(change.id)
-    update_entries(root, before)
     root.own_relationship_columns().erase_one(change.id)
     root.own_topology().remove_one(table, number, source, target)
     counters.relationships_deleted += 1

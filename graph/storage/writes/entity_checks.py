@@ -58,7 +58,7 @@ def claimed_keys(root: IndexReads, changes: Sequence[EntityChange]) -> Iterator[
 def references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
     """Whether new ids are new, all other ids exist, and no deleted node keeps a relationship."""
     alive, table = root.alive, root.table
-    nodes: set[int] = set()
+    nodes: set[int] = set()  # created or changed so far, and so known to exist
     relationships: set[int] = set()
     deletes_nodes = False
     for change in changes:
@@ -81,6 +81,8 @@ def references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: 
             return False
         elif type(change) is NodeDeleted:
             deletes_nodes = True
+        else:
+            nodes.add(entity)
     return partial or not deletes_nodes or _nothing_dangles(root, changes)
 
 

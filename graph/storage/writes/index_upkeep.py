@@ -43,6 +43,7 @@ __all__ = [
     "index_created",
     "members_of",
     "range_entries",
+    "remove_entries",
     "replace_entries",
     "sweep_indexes",
     "update_entries",
@@ -202,6 +203,13 @@ def enter_new(
             key = index.key([*map(values.get, index.info.properties)])
         if key is not None:
             _replace_entry(root, index, owner, None, key)
+
+
+def remove_entries(root: IndexReads, indexes: Sequence[Index], owner: int) -> None:
+    """Take an entity that is about to be deleted out of the indexes on its labels or type."""
+    for index in indexes:
+        if index.ordered:
+            _replace_entry(root, index, owner, root.entry_key(index, owner), None)
 
 
 def replace_entries(
