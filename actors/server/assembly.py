@@ -27,6 +27,7 @@ from rayft.actors.execution.runtime import Runtime, Task
 from rayft.actors.logs import log
 from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.membership import Membership
 from rayft.actors.raft.messages import Applied
 from rayft.actors.raft.ready import Restored, Role, SnapshotMark
@@ -47,6 +48,7 @@ from rayft.actors.server.server_settings import ServerSettings
 from rayft.actors.server.stall_detector import StallDetector, WritePulse
 from rayft.actors.server.threads import LogThread, MachineThread, start_thread
 from rayft.actors.server.worker import NewWorker, Worker
+from rayft.actors.state_machine.committed_entries import unarchived_log
 from rayft.actors.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.state_machine.log_only import LogOnlyReplica
 from rayft.actors.state_machine.quarantine import QuarantinedMachine, open_case, resume
@@ -204,8 +206,9 @@ class Assembly:
         self._unheard_announced: Any = None
         self._unheard_due = False  # once for each sweep, since it takes some time to find out
         self._reporting = threading.Lock()  # of damage, which two threads may find at once
-        self._open()
+        unarchived = self._open()
         self._build(inform)
+        self.server.unarchived = unarchived
         self._watch_files()
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
@@ -216,7 +219,8 @@ class Assembly:
 
     # ----------------------------------------------------------------- building
 
-    def _open(self) -> None:
+    def _open(self) -> RaftLog | None:
+        """Read the directory, and return the log before the snapshot that an archive lacks."""
         disk = self.directory.disk
         self.wal = WriteAheadLog(disk)
         recovered = self.wal.open()
@@ -248,6 +252,7 @@ class Assembly:
             committed=self.core.commit_index,
             torn_bytes=recovered.torn_bytes,
         )
+        return unarchived_log(recovered.entries, self.replica.archived.index, mark)
 
     def _load_state(self) -> tuple[SnapshotMark, Membership | None]:
         """Load the newest snapshot, and return the mark and membership at which the log begins."""

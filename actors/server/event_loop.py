@@ -23,6 +23,7 @@ from rayft.actors import formats
 from rayft.actors.addresses import directories_of
 from rayft.actors.raft import codec
 from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import (
     Applied,
     Entry,
@@ -189,6 +190,7 @@ class RaftServer:
         become: Callable[[bool], None] = lambda witness: None,
     ) -> None:
         self.core = core
+        self.unarchived: RaftLog | None = None  # see ``committed_entries.unarchived_log``
         self._become = become
         self._log = log
         self._machine = machine
@@ -271,10 +273,12 @@ class RaftServer:
         if isinstance(event, SnapshotSaved):
             self.core.step(event)
             self._log.compact(event.keep_from)
+            if self.unarchived is not None and self.unarchived.last_index < event.keep_from:
+                self.unarchived = None
         elif isinstance(event, SendNote):
             self._send_note(event.peer, event.note)
         elif isinstance(event, EntriesAsked):
-            event.answer(find_entries(self.core.log, event))
+            event.answer(find_entries(self.core.log, event, self.unarchived))
         elif isinstance(event, PeerMet):
             place, peers = event.place, event.peers
             self._sender.met(

@@ -12,11 +12,13 @@ leader proposed it. ``log_commands.decode`` says what is in one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
+from rayft.actors import limits
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Restored, SnapshotMark
 from rayft.actors.state_machine import log_commands
 
 __all__ = [
@@ -25,6 +27,7 @@ __all__ = [
     "EntriesAsked",
     "EntriesFound",
     "find_entries",
+    "unarchived_log",
     "whole_count",
 ]
 
@@ -54,7 +57,26 @@ class EntriesAsked:
     answer: Callable[[EntriesFound], None]
 
 
-def find_entries(log: RaftLog, asked: EntriesAsked) -> EntriesFound:
+def unarchived_log(stored: Sequence[Entry], archived: int, mark: SnapshotMark) -> RaftLog | None:
+    """The stored entries after index ``archived``, up to the snapshot that a server starts from.
+
+    The Raft core's log begins at that snapshot, but an archive still needs these entries. The
+    result is None if there are none or too many, or if they do not lead to the snapshot.
+    """
+    if not 0 < archived < mark.index:
+        return None
+    entries = tuple(entry for entry in stored if archived < entry.index <= mark.index)
+    if len(entries) < mark.index - archived or entries[-1].term != mark.term:
+        return None
+    if sum(len(entry.data) for entry in entries) > limits.LOG_UNARCHIVED_BYTES_MAX:
+        return None
+    base = SnapshotMark(archived, 0)
+    return RaftLog(Restored(snapshot=base, entries=entries, committed=mark.index))
+
+
+def find_entries(
+    log: RaftLog, asked: EntriesAsked, unarchived: RaftLog | None = None
+) -> EntriesFound:
     """Look up the committed entries that an ``EntriesAsked`` event asks for."""
     committed = log.commit_index
     entries: tuple[Entry, ...] | None = None
@@ -65,6 +87,9 @@ def find_entries(log: RaftLog, asked: EntriesAsked) -> EntriesFound:
         entries = log.slice(asked.after + 1, committed, asked.bytes_max, ENTRIES_MAX)
         if (end := _last_end(log, asked.after)) < asked.after:
             first_fragment = log.entry(end + 1)
+    elif unarchived is not None and asked.after < unarchived.last_index:
+        found = find_entries(unarchived, asked)
+        entries, first_fragment = found.entries, found.first_fragment
     return EntriesFound(entries, committed, _last_end(log, committed), first_fragment)
 
 
