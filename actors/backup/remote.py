@@ -3,6 +3,7 @@
 An *object store* (S3, GCS, Azure) has no folders, replaces an object atomically, and has a client
 that threads may share and that reconnects by itself. Asking it for a folder would create a bucket.
 It renames by copying and deleting, and a policy may forbid deleting. So nothing is renamed there.
+A backup that replaces another is checked under another name, and then copied.
 
 A *file server* (SFTP, FTP) needs its folders made, and overwrites a file in place, so a file is
 written under another name and renamed. Its connection serves one thread at a time, and is dead for
@@ -164,6 +165,14 @@ class RemoteFolder:
         """A path to write to, which gets the name if the block ends well."""
         final = f"{self._path}/{name}"
         part = f"{final}.part"
+        if _is_object_store(files) and _may_exist(files, final):
+            try:
+                yield part
+                files.cp_file(part, final)
+            finally:
+                with suppress(Exception):  # a policy may forbid it
+                    files.rm_file(part)
+            return
         if _is_object_store(files):
             try:
                 yield final
@@ -307,6 +316,17 @@ def _read_ahead(path: str, start: int, end: int | None, files: Any) -> bytes:
 def _is_object_store(files: Any) -> bool:
     """fsspec's clients of object stores are its asynchronous ones."""
     return bool(files.async_impl)
+
+
+def _may_exist(files: Any, path: str) -> bool:
+    """False only if the store says that nothing is there."""
+    files.invalidate_cache()
+    try:
+        with suppress(PermissionError):
+            files.info(path)
+    except FileNotFoundError:
+        return False
+    return True
 
 
 def _kind(files: Any, path: str) -> str:

@@ -137,6 +137,25 @@ def test_nothing_is_renamed_in_an_object_store(
     assert not location_of(folder).sizes("blocks")
 
 
+def test_a_failed_upload_leaves_the_old_object(
+    cluster: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def deny(*_: Any, **__: Any) -> None:
+        raise PermissionError
+
+    store, name = "fsspec.implementations.memory.MemoryFileSystem", "friday.backup"
+    monkeypatch.setattr(remote, "_is_object_store", lambda _: True)
+    folder, url = location_of(f"memory://{tmp_path}/"), f"memory://{tmp_path}/{name}"
+    folder.write(name, b"old")
+    with monkeypatch.context() as patch:
+        patch.setattr(f"{store}.put_file", lambda files, _, path: files.pipe_file(path, b"torn"))
+        assert backup([url, "--force", *cluster]) == 1
+    assert list(folder.sizes()) == [name] and folder.read(name) == b"old"
+    for method in ("rm", "rm_file", "mv"):
+        monkeypatch.setattr(f"{store}.{method}", deny)
+    assert backup([url, "--force", *cluster]) == backup([url, "--verify"]) == 0
+
+
 def test_no_bucket_is_created(s3: str, cluster: list[str], capsys: Capture) -> None:
     for flags in (
         ["s3://mistyped/rayft", "--every=1h"],
