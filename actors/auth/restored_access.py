@@ -54,6 +54,7 @@ class AccessReport(Struct):
     absent: list[str] = []  # who had denials, and does not exist here
     readers: list[str] | None = None  # if denials may be lost, and the client may know
     kept: list[str] = []  # users who exist here, and keep their passwords
+    withheld: dict[str, list[str]] = {}  # what those had in the backup, and do not get
     refused: list[str] = []  # users whose names belong to others by now
     waiting: list[str] = []  # users who are yet to be created, each by a request of its own
 
@@ -202,11 +203,15 @@ class _Merge:
         has_created = False
         for user in saved:
             roles = [name for role in user.roles for name in self._roles_called(role)[:1]]
+            privileges = list(_renumbered(user.privileges, numbers))
             own = self._user_for(user)
             if own is not None:
                 self.report.kept.append(own.name)
-                if self._is_same_cluster:  # a role that was revoked since stays revoked
-                    roles = [name for name in roles if name not in self._present.roles]
+                if not (self._is_same_cluster or (user.id and own.id == user.id)):
+                    self._restrict_namesake(own, roles, privileges)
+                    continue
+                # A role that was revoked since stays revoked.
+                roles = [name for name in roles if name not in self._present.roles]
             elif self._present.named(user.name):
                 self.report.refused.append(user.name)
             elif has_created:
@@ -215,7 +220,24 @@ class _Merge:
                 own, has_created = replace(user, login=0, roles=(), privileges=()), True
                 self._by_identity[own.identity] = own
             if own is not None:
-                self._extend(own, roles, _renumbered(user.privileges, numbers))
+                self._extend(own, roles, privileges)
+
+    def _restrict_namesake(self, user: User, roles: list[str], privileges: list[Privilege]) -> None:
+        """Add only what denies, because a user of the same name may be another person."""
+        withheld = [
+            name for name in roles if name not in user.roles and not self._only_denies(name)
+        ]
+        self._extend(user, set(roles) - set(withheld), (one for one in privileges if one.denied))
+        if any(not one.denied and one not in user.privileges for one in privileges):
+            withheld.append("the user's own grants")
+        if withheld:
+            self.report.withheld[user.name] = withheld
+
+    def _only_denies(self, name: str) -> bool:
+        """Whether a role has denials and no grants, with those that the backup adds."""
+        held = self._present.roles.get(name, Role()).privileges
+        added = self._roles.get(name, RoleChange(name)).added
+        return {one.denied for one in (*held, *added)} == {True}
 
     def _add_roles(self, saved: Users, numbers: Mapping[int, int]) -> None:
         for name, role in saved.roles.items():

@@ -85,11 +85,17 @@ class SavedAccess:
         self.remarks.append(f"restored the roles and privileges, and {created:,} users")
         blank = [u.name for u in saved if blank_hashes(u.password.encode()) == u.password.encode()]
         for text, names in (
-            ("these users exist here, and keep their passwords and roles", report.kept),
+            ("these users exist here, and keep their passwords", report.kept),
             ("left out, because other users have their names now", report.refused),
             ("the archived log lacks their passwords, so set new ones for", blank),
         ):
             self.remarks += [f"{text}: {listed(names)}"] if names else []
+        if withheld := [f"{name} ({', '.join(lost)})" for name, lost in report.withheld.items()]:
+            self.warnings.append(
+                "these users may be other people than those of the backup, so they did not get "
+                f"these roles, nor the denials in them: {listed(withheld)}. If they are the same "
+                "people, use GRANT ROLE and GRANT DATABASE"
+            )
 
     def _guarded(self, record: DatabaseRecord) -> DatabaseRecord:
         """The database whose privileges hold for one of the backup. A branch has its parent's."""

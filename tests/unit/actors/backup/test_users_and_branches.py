@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -15,8 +16,13 @@ from neo4j.exceptions import AuthError, ClientError
 
 import rayft
 from rayft.actors.auth import passwords
+from rayft.actors.auth.restored_access import AccessRequest, decide_access
+from rayft.actors.auth.roles import BUILT_IN, RoleChange
+from rayft.actors.auth.saved_access import encode_access
+from rayft.actors.auth.users import User, UserChange, Users
 from rayft.actors.backup.schedule import Schedule
 from rayft.actors.cli.backup_commands import backup, restore
+from rayft.actors.databases.directory import Directory
 from tests.life.site import ADMINISTRATOR, PASSWORD, Site
 
 Capture = pytest.CaptureFixture[str]
@@ -144,6 +150,35 @@ def test_users_need_an_administrator(site: Site, tmp_path: Path) -> None:
     for step, values in [("ACCESS", {}), ("ACCESS", {"access": b"{"}), ("STATUS", {"report": 1})]:
         with pytest.raises(ClientError, match="ArgumentError"):
             site.run(f"RESTORE DATABASE {step}", **values)
+
+
+def test_a_namesake_gains_no_rights(site: Site, tmp_path: Path, capsys: Capture) -> None:
+    file = str(tmp_path / "all.backup")
+    run(site, DENIAL, NEW_USER.format("cy"), "CREATE ROLE boss", "CREATE ROLE local")
+    run(site, "GRANT WRITE ON GRAPH * TO boss", DENIAL.replace("clerk", "boss, local"))
+    run(site, "GRANT ROLE admin, boss, local TO bob, cy", "GRANT DATABASE staff TO bob")
+    assert backup([file, "--users", at(site)]) == 0
+    with Site(1) as other:
+        run(other, NEW_USER.format("bob"), "GRANT ROLE reader TO bob")
+        run(other, "CREATE ROLE local", "GRANT WRITE ON GRAPH * TO local")
+        assert restore([file, "--users", at(other)]) == 0
+        replica = other.servers[0].machine.replica
+        bob = replica.users.named("bob")
+        assert (bob.roles, bob.privileges) == (("clerk", "reader"), ())
+        assert run(other, SALARY, user="bob", on="staff") == [[None]]
+        assert "bob (admin, boss, local, the user's own grants)" in capsys.readouterr().err
+        run(other, "REVOKE ROLE admin FROM cy")
+        assert restore([file, "-d", "system", "--users", at(other)]) == 0
+        assert replica.users.named("cy").roles == ("boss", "local")
+
+
+def test_users_without_ids_are_namesakes_in_another_cluster() -> None:
+    bob = User("bob", "$scrypt$ln=1,r=1,p=1$ZZZZ$ZZZZ", 7, roles=())
+    boss = RoleChange("boss", added=tuple(BUILT_IN["admin"].privileges))
+    saved = Users().changed(UserChange((replace(bob, roles=("boss",)),), roles=(boss,)), 7)
+    request = AccessRequest("there", encode_access(saved), (), with_users=True)
+    change, report = decide_access(request, Users([bob]), Directory(()), "here")
+    assert not change.users and report.withheld == {"bob": ["boss"]}
 
 
 def test_users_come_only_on_request(site: Site, tmp_path: Path, capsys: Capture) -> None:
