@@ -100,6 +100,10 @@ def _take_over(address: str, only: str) -> None:
         taken = take_over(target, only)
     followed, names = listed(sorted(set(taken.sources.values()))), listed(list(taken.sources))
     click.echo(f"{address} does not follow {followed} any more, and takes writes to {names}")
+    click.echo(
+        "denials came only with each database's last whole copy, for the roles and users that "
+        "existed here then. Check SHOW PRIVILEGES before clients connect"
+    )
     lags = _lags_at_source(taken, only)
     if lags == []:
         click.echo(f"it has all transactions that {followed} has")

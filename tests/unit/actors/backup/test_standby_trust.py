@@ -139,7 +139,9 @@ def test_what_is_behind_is_said(pair: Pair, capsys: Capture, is_lost: bool) -> N
         pair.source.kill_gateway(1)
     assert follow(["--take-over", "-a", pair.target.address()]) == 0
     warning = "warning: neo4j is behind" if is_lost else "warning: neo4j is 2 transactions behind"
-    assert warning in capsys.readouterr().err and not pair.problems()
+    said = capsys.readouterr()
+    assert warning in said.err and not pair.problems()
+    assert "denials came only with" in said.out
 
 
 def test_a_command_that_has_ended_is_noticed(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
