@@ -91,7 +91,7 @@ class CellTable(Generic[Dense]):
     def used(self) -> list[int]:
         """The names that some entity has, ascending."""
         # Earlier releases have stored chunks without any cell.
-        dense = [name for name, array in self.arrays.items() if array.count]
+        dense: list[int] = [name for name, array in self.arrays.items() if array.count]
         return sorted({*dense, *self.sparse.all_totals()[0].tolist()})
 
     def dense_in(self, number: int) -> tuple[int, ...]:
