@@ -432,7 +432,9 @@ class MachineThread:
         def task() -> None:
             self._ending = True
             replays = not isinstance(self.machine, WitnessMachine)
-            if self._compaction.leaves_much:
+            # One entry behind a snapshot keeps a whole segment of the log, which each start reads.
+            frees_log = not self.may_have_followers and (self.saved_count or self._saving)
+            if self._compaction.leaves_much or frees_log:
                 self._wanted = self.machine.replica.applied_index
                 self._maybe_save()
             if not (self._saving and replays):

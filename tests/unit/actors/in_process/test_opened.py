@@ -265,3 +265,15 @@ def test_the_guide_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None
     exec("".join(re.findall(r"^```python\n(.*?)^```$", page, re.DOTALL | re.MULTILINE)), names)
     names["db"].close()
     assert printed == [[{"name": "Ada"}], 2]
+
+
+@pytest.mark.extended
+def test_small_writes_after_a_load_get_into_the_last_checkpoint(tmp_path: Path) -> None:
+    """Otherwise they keep the load's segment of the log, which each start reads."""
+    with rayft.open(tmp_path) as db:
+        db.query("UNWIND range(1, 20000) AS i CREATE ({text: $text + i})", text="x" * 500)
+        while not any(tmp_path.rglob("*.snapshot")):
+            db.query("CREATE ()")
+        db.query("CREATE ()")
+    newest = max(tmp_path.rglob("*.snapshot"))
+    assert int(newest.name.partition("-")[0]) >= db.bookmark
