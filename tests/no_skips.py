@@ -5,6 +5,7 @@ Otherwise a missing program would silently take its tests out of CI.
 
 from __future__ import annotations
 
+import os
 import re
 
 import pytest
@@ -15,6 +16,11 @@ EXPECTED = (
     "openCypher TCK|no etcd test data",  # data that is not in this repository
     "names no Neo4j|kube-apiserver|s3fs|systemd-analyze",  # other products, for runs by hand
 )
+
+
+def pytest_collection_finish():
+    """Some tests start a pytest of their own in another folder, where this plugin is not found."""
+    os.environ.pop("PYTEST_ADDOPTS", None)
 
 
 def _fail_if_unexpected(report):
