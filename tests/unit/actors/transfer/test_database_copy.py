@@ -142,6 +142,7 @@ def run(target: Database, capsys: pytest.CaptureFixture[str]) -> Run:
 def test_all_values_names_indexes_and_constraints(
     source: Database, target: Database, run: Run, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    pytest.importorskip("neo4j.vector")  # earlier drivers get no vectors and UUIDs
     monkeypatch.setattr(source_graph, "_BLOCK_BYTES", 4_000)
     source("CREATE (:All {bytes: $bytes})-[:HAS]->()", bytes=b"\0\xff")
     for name, text in {**VALUES, **MORE_VALUES}.items():
