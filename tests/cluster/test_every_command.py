@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 import sys
 
 import pytest
@@ -67,7 +68,7 @@ def keep_a_standby(run: Terminal) -> None:
     following = run.start(f"follow {run.address} --address 127.0.0.1:{port}")
     question = f"shell -a 127.0.0.1:{port} -c", "MATCH (p) RETURN p.name"
     eventually(lambda: "Ada" in run(*question), "the standby has the data")
-    following.stop()
+    following.stop(signal.SIGTERM)  # a script's background jobs ignore SIGINT
     run("stop --durability_directory=standby")
 
 
