@@ -7,6 +7,7 @@ import json
 import pytest
 import yaml
 
+from rayft.actors.launch.worker_forks import can_fork_workers
 from tests.cluster.running import eventually
 from tests.hosts import Rig, why_not
 from tests.hosts.cluster import RPC_PORT, RayCluster
@@ -108,7 +109,7 @@ def test_the_leaders_host_is_lost_and_is_back_by_itself_after_a_reboot() -> None
         cluster = RayCluster(rig)
         assert "all 3 hosts run" in cluster.up()
         server = cluster.processes(rig[2])["ray::ServerActo"]
-        assert "jemalloc" in rig[2].run("cat", f"/proc/{server}/maps")
+        assert ("jemalloc" in rig[2].run("cat", f"/proc/{server}/maps")) == can_fork_workers()
         assert rig[2].run("python3", "-c", USERS_TASK).splitlines()[-1] == "jemalloc: False"
 
         rig[1].run("python3", "-c", "import rayft; rayft.connect().transfer_leadership(3)")
