@@ -110,7 +110,9 @@ def test_the_leaders_host_is_lost_and_is_back_by_itself_after_a_reboot() -> None
         assert "all 3 hosts run" in cluster.up()
         server = cluster.processes(rig[2])["ray::ServerActo"]
         assert ("jemalloc" in rig[2].run("cat", f"/proc/{server}/maps")) == can_fork_workers()
-        assert rig[2].run("python3", "-c", USERS_TASK).splitlines()[-1] == "jemalloc: False"
+        # Ray 2.57 sends its token only if it is told to.
+        said = rig[2].run("env", "RAY_AUTH_MODE=token", "python3", "-c", USERS_TASK)
+        assert said.splitlines()[-1] == "jemalloc: False"
 
         rig[1].run("python3", "-c", "import rayft; rayft.connect().transfer_leadership(3)")
         cluster.ask(1, "CREATE (:Person {name: 'Ada'})")
