@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import stat
+import tempfile
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -13,12 +15,14 @@ from tests.gateway.running import GatewayProcess
 
 
 @pytest.fixture
-def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+def data(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """The directory of a server; sockets are below a temporary directory of the test's own."""
-    monkeypatch.setenv("TMPDIR", str(tmp_path))
-    monkeypatch.setattr("tempfile.tempdir", None)
-    monkeypatch.delenv("RAYFT_ADDRESS", raising=False)
-    return tmp_path / "data" / "server_1"
+    # With a user's name in it, pytest's directory is too long for a socket.
+    with tempfile.TemporaryDirectory(dir="/tmp") as short:
+        monkeypatch.setenv("TMPDIR", short)
+        monkeypatch.setattr("tempfile.tempdir", None)
+        monkeypatch.delenv("RAYFT_ADDRESS", raising=False)
+        yield tmp_path / "data" / "server_1"
 
 
 def double(x: int) -> int:
