@@ -19,21 +19,26 @@ from typing import Any
 
 import structlog
 
-from rayft.actors.execution.executor import Executor
-from rayft.actors.execution.runtime import Runtime
-from rayft.actors.formats import NEWEST
-from rayft.actors.gateway.cluster.router import Router
-from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
-from rayft.actors.gateway.security.authentication import Authenticator
+from rayft.actors.base.formats import NEWEST
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.rpc.codec import (
+    decode_replies,
+    decode_requests,
+    encode_replies,
+    encode_requests,
+)
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin, Commit, Release, Request, Statement
+from rayft.actors.database.server.dispatch import Dispatcher
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
-from rayft.actors.rpc.codec import decode_replies, decode_requests, encode_replies, encode_requests
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Begin, Commit, Release, Request, Statement
-from rayft.actors.server.dispatch import Dispatcher
-from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.state_machine import StateMachine
 from rayft.bolt.packer import Packer
 
 QUERY = "CREATE (n:User {id: $id, name: $name})"

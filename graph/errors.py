@@ -17,7 +17,7 @@
     └── CorruptionError              damaged bytes: write set or snapshot image
 
 Every error of this tree says that the statement was *not done*. Unknown outcomes exist only
-where there is a network, so they are a matter of ``rayft.actors.errors``.
+where there is a network, so they are a matter of ``rayft.actors.base.errors``.
 """
 
 from __future__ import annotations

@@ -9,10 +9,10 @@ their way to ``rayft.actors``, and would otherwise load the whole client at each
 
 from typing import TYPE_CHECKING
 
-from rayft.actors import pickled_names as _pickled_names  # noqa: F401  # for old pickles
+from rayft.actors.platform import pickled_names as _pickled_names  # noqa: F401  # for old pickles
 
 if TYPE_CHECKING:
-    from rayft.actors.client.public_names import (
+    from rayft.actors.tools.client.public_names import (
         Branch,
         ConfigurationError,
         Database,
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
         Transaction,
         connect,
     )
-    from rayft.actors.client.public_names import open as open
+    from rayft.actors.tools.client.public_names import open as open
 
 # ``open`` is public, too. It is left out so that ``from rayft import *`` does not hide Python's.
 __all__ = [
@@ -70,7 +70,7 @@ if not TYPE_CHECKING:  # a type checker would accept any name
     def __getattr__(name: str) -> object:
         if name not in __all__ and name != "open":
             raise AttributeError(f"module 'rayft' has no attribute {name!r}")
-        from rayft.actors.client import public_names
+        from rayft.actors.tools.client import public_names
 
         globals().update({public: getattr(public_names, public) for public in public_names.__all__})
         return globals()[name]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 
-from rayft.actors.rpc import requests
+from rayft.actors.database.rpc import requests
 from rayft.bolt.packer import Packer
 
 Autocommit = partial(requests.Begin, autocommit=True)

@@ -18,6 +18,8 @@ from typing import Any
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
+from rayft.actors.base.config import SERVER_ID_MAX
+from rayft.actors.base.errors import OLDER
 from rayft.actors.cli.cluster_status import (
     ClusterStatus,
     databases_of,
@@ -34,9 +36,7 @@ from rayft.actors.cli.command_client import (
 )
 from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from rayft.actors.config import SERVER_ID_MAX
-from rayft.actors.errors import OLDER
-from rayft.actors.statements.administration import SERVER_COLUMNS, parse_server_action
+from rayft.actors.database.statements.administration import SERVER_COLUMNS, parse_server_action
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import (
     AddServer,

@@ -26,40 +26,40 @@ from neo4j.exceptions import DriverError, Neo4jError
 from rich.console import Console
 from rich.progress import BarColumn, DownloadColumn, Progress, TransferSpeedColumn
 
-from rayft.actors.backup import choosing
-from rayft.actors.backup.catalog import log_heads, outline_of
-from rayft.actors.backup.files import (
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
+from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
+from rayft.actors.database.storage.backup_manifest import Job, Wanted
+from rayft.actors.tools.backup import choosing
+from rayft.actors.tools.backup.catalog import log_heads, outline_of
+from rayft.actors.tools.backup.files import (
     BackupRefused,
     ShowProgress,
     checked_rows,
     damage_refused,
 )
-from rayft.actors.backup.incremental import IncrementalBackup
-from rayft.actors.backup.leases import Lease
-from rayft.actors.backup.locations import Location, location_of, resolve
-from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
-from rayft.actors.backup.point_in_time import (
+from rayft.actors.tools.backup.incremental import IncrementalBackup
+from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.locations import Location, location_of, resolve
+from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.actors.tools.backup.point_in_time import (
     chains_of,
     moment_of,
 )
-from rayft.actors.backup.remote_directory import listed
-from rayft.actors.backup.restoring import (
+from rayft.actors.tools.backup.remote_directory import listed
+from rayft.actors.tools.backup.restoring import (
     NEVER_SAVED,
     Choice,
     PartlyRestored,
     Restored,
     restore_backup,
 )
-from rayft.actors.backup.saved import SavedBackup, opened_saved
-from rayft.actors.backup.schedule import BackupMetrics, Schedule
-from rayft.actors.backup.scratch import Scratch
-from rayft.actors.backup.verification import restorable_moments
-from rayft.actors.bookmarks import bookmark_of
-from rayft.actors.cli.command_client import Failed, HostPort, Unknown, address_option, connected
-from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from rayft.actors.databases.directory import SYSTEM_DATABASE
-from rayft.actors.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
-from rayft.actors.storage.backup_manifest import Job, Wanted
+from rayft.actors.tools.backup.saved import SavedBackup, opened_saved
+from rayft.actors.tools.backup.schedule import BackupMetrics, Schedule
+from rayft.actors.tools.backup.scratch import Scratch
+from rayft.actors.tools.backup.verification import restorable_moments
 from rayft.bolt import status as codes
 
 __all__ = ["backup", "restore"]

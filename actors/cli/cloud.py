@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from rayft.actors.errors import RayftError
+from rayft.actors.base.errors import RayftError
 
 __all__ = ["worker_addresses"]
 

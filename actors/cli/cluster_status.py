@@ -10,9 +10,9 @@ from dataclasses import asdict, dataclass
 from types import MappingProxyType
 from typing import Any
 
-from rayft.actors.backup.remote_directory import listed
-from rayft.actors.statements.administration import OPEN_NOTE
-from rayft.actors.statements.refused_writes import refusal_text
+from rayft.actors.database.statements.administration import OPEN_NOTE
+from rayft.actors.database.statements.refused_writes import refusal_text
+from rayft.actors.tools.backup.remote_directory import listed
 
 __all__ = ["ClusterStatus", "ServerStatus", "databases_of", "rows_without_leader", "status_of"]
 

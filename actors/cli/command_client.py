@@ -18,18 +18,18 @@ import click
 import neo4j
 from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
-from rayft.actors.addresses import join_host_port, parse_address
-from rayft.actors.backup.remote_directory import listed
+from rayft.actors.base.addresses import join_host_port, parse_address
+from rayft.actors.base.config import ConfigurationError, read_text
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS
-from rayft.actors.client.cluster_address import (
+from rayft.actors.launch.flags import flags
+from rayft.actors.tools.backup.remote_directory import listed
+from rayft.actors.tools.client.cluster_address import (
     ADDRESS_VARIABLES,
     DEFAULT_PORT,
     PASSWORD_VARIABLE,
     USERNAME_VARIABLE,
     ClusterAddress,
 )
-from rayft.actors.config import ConfigurationError, read_text
-from rayft.actors.launch.flags import flags
 
 __all__ = [
     "Address",

@@ -33,15 +33,15 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from rayft.actors.base.config import is_loopback, load_coordination
 from rayft.actors.cli import at_boot
 from rayft.actors.cli.host_probe import is_of_this_host
 from rayft.actors.cli.hosts import stop_workers_in_background
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
-from rayft.actors.config import is_loopback, load_coordination
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
-from rayft.actors.prctl import end_with_parent, set_name
+from rayft.actors.platform.prctl import end_with_parent, set_name
 
 __all__ = ["DaemonFiles", "keep", "start", "stop"]
 

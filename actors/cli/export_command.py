@@ -24,15 +24,15 @@ from rayft.actors.cli.command_client import (
 )
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.client.public_names import RayftError, Record, connect
-from rayft.actors.transfer.cypher_writer import CypherWriter
-from rayft.actors.transfer.entities import FileProblem, GraphWriter
-from rayft.actors.transfer.exporter import GraphReader, one_state
-from rayft.actors.transfer.graphml import GraphMLWriter
-from rayft.actors.transfer.json_lines import JsonLinesWriter
-from rayft.actors.transfer.row_files import write_rows
-from rayft.actors.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter
-from rayft.actors.transfer.tables.parquet_files import ParquetWriter
+from rayft.actors.tools.client.public_names import RayftError, Record, connect
+from rayft.actors.tools.transfer.cypher_writer import CypherWriter
+from rayft.actors.tools.transfer.entities import FileProblem, GraphWriter
+from rayft.actors.tools.transfer.exporter import GraphReader, one_state
+from rayft.actors.tools.transfer.graphml import GraphMLWriter
+from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
+from rayft.actors.tools.transfer.row_files import write_rows
+from rayft.actors.tools.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter
+from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
 
 __all__ = ["export"]
 

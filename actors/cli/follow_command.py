@@ -15,14 +15,14 @@ from typing import Final
 import click
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.actors.backup.files import BackupRefused
-from rayft.actors.backup.remote_directory import listed
-from rayft.actors.backup.standby.cluster import StandbyCluster
-from rayft.actors.backup.standby.database import NotFollowing, Progress, cluster_id
-from rayft.actors.backup.standby.take_over import TakenOver, compare_with_source, take_over
 from rayft.actors.cli.command_client import Address, Failed, cluster_option, connected, new_driver
 from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.databases.standby_reports import Lag
+from rayft.actors.database.databases.standby_reports import Lag
+from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.remote_directory import listed
+from rayft.actors.tools.backup.standby.cluster import StandbyCluster
+from rayft.actors.tools.backup.standby.database import NotFollowing, Progress, cluster_id
+from rayft.actors.tools.backup.standby.take_over import TakenOver, compare_with_source, take_over
 
 __all__ = ["follow"]
 

@@ -14,8 +14,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from rayft.actors.base.errors import RayftError
 from rayft.actors.cli import host_probe
-from rayft.actors.errors import RayftError
 
 __all__ = ["HostFacts", "Problem", "differences"]
 

@@ -35,10 +35,10 @@ from typing import Any
 
 import yaml
 
+from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.host_facts import HostFacts, differences
 from rayft.actors.cli.host_probe import is_of_this_host
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
-from rayft.actors.errors import RayftError
 
 __all__ = [
     "BOOTSTRAP",

@@ -21,17 +21,17 @@ from rayft.actors.cli.import_plan import confirm, has_terminal, make_plan, open_
 from rayft.actors.cli.import_source import FileOrAddress, read_source, source_options
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
-from rayft.actors.client.cluster_address import ClusterAddress
-from rayft.actors.transfer.cluster import Cluster, ImportStopped
-from rayft.actors.transfer.databases.source_graph import SourceGraph, count_graph
-from rayft.actors.transfer.databases.source_schema import Schema, missing_schema, read_schema
-from rayft.actors.transfer.entities import FileProblem
-from rayft.actors.transfer.importer import SHOWN_MAX, Importer, Report, check
-from rayft.actors.transfer.mapping.options import Options
-from rayft.actors.transfer.plan import SKIPPED_MAX, Plan, carried_out, goes_on, import_rows
-from rayft.actors.transfer.script_runner import check_script
-from rayft.actors.transfer.tables.csv_dialects import DIALECTS
-from rayft.actors.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
+from rayft.actors.tools.client.cluster_address import ClusterAddress
+from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.tools.transfer.databases.source_graph import SourceGraph, count_graph
+from rayft.actors.tools.transfer.databases.source_schema import Schema, missing_schema, read_schema
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.importer import SHOWN_MAX, Importer, Report, check
+from rayft.actors.tools.transfer.mapping.options import Options
+from rayft.actors.tools.transfer.plan import SKIPPED_MAX, Plan, carried_out, goes_on, import_rows
+from rayft.actors.tools.transfer.script_runner import check_script
+from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
+from rayft.actors.tools.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
 from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS
 from rayft.graph.cypher.procedures.procedures import NOT_FOUND as PROCEDURE_NOT_FOUND
 

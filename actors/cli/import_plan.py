@@ -10,13 +10,13 @@ from typing import Any
 import click
 
 from rayft.actors.cli.command_client import Failed
-from rayft.actors.transfer.cluster import Database
-from rayft.actors.transfer.files import Files, find_files
-from rayft.actors.transfer.mapping.description import describe
-from rayft.actors.transfer.mapping.mapping_file import MappingFile, save_mapping
-from rayft.actors.transfer.mapping.options import Choice, Options, Question
-from rayft.actors.transfer.mapping.proposal import Proposal
-from rayft.actors.transfer.plan import Plan, propose_for, saved_proposal
+from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.files import Files, find_files
+from rayft.actors.tools.transfer.mapping.description import describe
+from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile, save_mapping
+from rayft.actors.tools.transfer.mapping.options import Choice, Options, Question
+from rayft.actors.tools.transfer.mapping.proposal import Proposal
+from rayft.actors.tools.transfer.plan import Plan, propose_for, saved_proposal
 
 __all__ = ["confirm", "has_terminal", "make_plan", "open_files", "save_plan"]
 

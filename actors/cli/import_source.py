@@ -18,10 +18,10 @@ from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Failed, driver_with, note_other_databases, read_password
 from rayft.actors.cli.rows_bar import rows_bar
-from rayft.actors.client.cluster_address import ClusterAddress
 from rayft.actors.launch.flags import flags
-from rayft.actors.transfer.databases.source_graph import SourceGraph
-from rayft.actors.transfer.databases.source_schema import Schema, read_schema
+from rayft.actors.tools.client.cluster_address import ClusterAddress
+from rayft.actors.tools.transfer.databases.source_graph import SourceGraph
+from rayft.actors.tools.transfer.databases.source_schema import Schema, read_schema
 
 __all__ = ["FileOrAddress", "read_source", "source_options"]
 

@@ -11,14 +11,14 @@ from pathlib import Path
 
 import click
 
-from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.config import (
+from rayft.actors.base.config import (
     ConfigurationError,
     Coordination,
     is_loopback,
     load_coordination,
     load_raft,
 )
+from rayft.actors.cli.subcommand import run_subcommand
 
 __all__ = ["cluster_yaml", "config"]
 

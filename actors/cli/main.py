@@ -23,13 +23,13 @@ from functools import partial
 from math import inf
 from typing import TYPE_CHECKING, Any, NoReturn
 
-from rayft.actors.config import is_loopback
-from rayft.actors.errors import DirectoryRefused, RayftError, explain_disk_error
+from rayft.actors.base.config import is_loopback
+from rayft.actors.base.errors import DirectoryRefused, RayftError, explain_disk_error
 from rayft.actors.launch.leftovers import end_descendants
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
 from rayft.actors.launch.preflight import check_host
-from rayft.actors.prctl import adopt_orphans
-from rayft.actors.without_pandas import without_pandas
+from rayft.actors.platform.prctl import adopt_orphans
+from rayft.actors.platform.without_pandas import without_pandas
 
 if TYPE_CHECKING:
     from rayft.actors.launch.ray_node import RayNode
@@ -291,7 +291,7 @@ def _patience_with_head(plan: LaunchPlan) -> float:
     A server that has never met its cluster needs the head to find it, and so do servers of one
     machine, which have no port for other hosts.
     """
-    from rayft.actors.storage.data_directory import DataDirectory
+    from rayft.actors.database.storage.data_directory import DataDirectory
 
     server = plan.servers[0]
     identity = DataDirectory.inspect(server.directory, server.member.server_id)
@@ -339,7 +339,7 @@ def _supervise(
             report(f"server {leader} leads (term {term})")
             supervisor.wait_until_applied()
             if plan.grows:
-                from rayft.actors.client.cluster_growth import grow
+                from rayft.actors.tools.client.cluster_growth import grow
 
                 grow(plan, report, stopped)
             supervisor.report_notice(NOTICE_SECONDS_MAX)
@@ -376,7 +376,7 @@ def _inspect_directories(plan: LaunchPlan) -> None:
     """Refuse wrong directories before anything is started (those on this host)."""
     if plan.mode == "all" and not all(is_loopback(s.member.host) for s in plan.servers):
         return
-    from rayft.actors.storage.data_directory import DataDirectory, removed_text
+    from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
 
     for server in plan.servers:
         DataDirectory.inspect(server.directory, server.member.server_id)
@@ -387,7 +387,7 @@ def _inspect_directories(plan: LaunchPlan) -> None:
 
 
 def _is_removed(plan: LaunchPlan) -> bool:
-    from rayft.actors.storage.data_directory import DataDirectory
+    from rayft.actors.database.storage.data_directory import DataDirectory
 
     server = plan.servers[0]
     identity = DataDirectory.inspect(server.directory, server.member.server_id)

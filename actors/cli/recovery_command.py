@@ -13,10 +13,10 @@ from pathlib import Path
 
 import click
 
-from rayft.actors.addresses import Place
+from rayft.actors.base.addresses import Place
+from rayft.actors.base.errors import DirectoryRefused, DiskFailure
 from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.errors import DirectoryRefused, DiskFailure
-from rayft.actors.state_machine.recovery import Findings, Recovery
+from rayft.actors.database.state_machine.recovery import Findings, Recovery
 from rayft.graph.errors import CorruptionError
 
 __all__ = ["recover"]

@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from rayft.actors.statements.administration import obstacles
+from rayft.actors.database.statements.administration import obstacles
 
 __all__ = ["ClusterPort", "NotHealthy", "restart_servers"]
 

@@ -14,15 +14,15 @@ from dataclasses import asdict, replace
 
 import click
 
-from rayft.actors.auth.authentication_settings import (
+from rayft.actors.base.config import ConfigurationError, is_loopback, read_text, refuse_flag, shown
+from rayft.actors.database.auth.authentication_settings import (
     AuthenticationSettings,
     OidcSettings,
     url_problem,
 )
-from rayft.actors.auth.passwords import PASSWORD_BYTES_MAX, hash_password, is_allowed
-from rayft.actors.auth.users import name_problem
-from rayft.actors.config import ConfigurationError, is_loopback, read_text, refuse_flag, shown
-from rayft.actors.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.auth.passwords import PASSWORD_BYTES_MAX, hash_password, is_allowed
+from rayft.actors.database.auth.users import name_problem
+from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.launch.flags import flags
 
 __all__ = [

@@ -9,11 +9,11 @@ import re
 
 import click
 
-from rayft.actors import limits
-from rayft.actors.addresses import parse_address
-from rayft.actors.config import host_problem, refuse_flag, shown
-from rayft.actors.gateway.bolt_settings import CERT_FLAG, KEY_FLAG, BoltSettings
-from rayft.actors.gateway.connections.admission import descriptors_needed, hard_limit
+from rayft.actors.base import limits
+from rayft.actors.base.addresses import parse_address
+from rayft.actors.base.config import host_problem, refuse_flag, shown
+from rayft.actors.database.gateway.bolt_settings import CERT_FLAG, KEY_FLAG, BoltSettings
+from rayft.actors.database.gateway.connections.admission import descriptors_needed, hard_limit
 from rayft.actors.launch.flags import flags, read_number, read_path
 
 __all__ = ["bolt_options", "bolt_warnings", "read_bolt_options"]
@@ -156,7 +156,7 @@ def bolt_warnings(settings: BoltSettings) -> list[str]:
     """
     found = []
     if settings.certificate_file:
-        from rayft.actors.gateway.connections.certificates import (
+        from rayft.actors.database.gateway.connections.certificates import (
             CertificateFiles,  # a start without one need not load it
         )
 

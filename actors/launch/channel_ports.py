@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from rayft.actors.config import PORT_MAX, Coordination, refuse_flag
+from rayft.actors.base.config import PORT_MAX, Coordination, refuse_flag
 
 if TYPE_CHECKING:
     from rayft.actors.launch.options import ServerPlan
@@ -56,7 +56,7 @@ def with_channel_ports(
 
     ``chosen``: by the flag, for the one server there is then; ``machine``: names that of a host.
 
-    Raises :class:`~rayft.actors.config.ConfigurationError`: that port cannot be used.
+    Raises :class:`~rayft.actors.base.config.ConfigurationError`: that port cannot be used.
     """
     if coordination.all_loopback:
         return tuple(servers)

@@ -2,8 +2,8 @@
 
 Ray knows the names of all actors of its cluster, ``kind-server_id-...``. A host that runs a Ray of
 its own, because Ray's head was away, is asked at the port where its server listens for other hosts
-(``actors/rpc/bridge.py``). Both are done at the start and from time to time; nothing on the path of
-a query depends on it.
+(``actors/database/rpc/bridge.py``). Both are done at the start and from time to time; nothing on
+the path of a query depends on it.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from typing import Any
 import ray
 from ray.exceptions import RayError
 
-from rayft.actors.addresses import parse_address, write_host_port
+from rayft.actors.base.addresses import parse_address, write_host_port
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.bridge import RemoteActor, as_seen_from_afar
+from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.launch.channel_ports import PeerPorts
-from rayft.actors.logs import log
-from rayft.actors.rpc.bridge import RemoteActor, as_seen_from_afar
-from rayft.actors.rpc.introduction import Introduction
 
 __all__ = ["Discovery"]
 

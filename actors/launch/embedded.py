@@ -15,12 +15,12 @@ import sys
 import time
 from pathlib import Path
 
-from rayft.actors.config import ConfigurationError
-from rayft.actors.errors import DirectoryRefused, RayftError, for_python
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.base.errors import DirectoryRefused, RayftError, for_python
+from rayft.actors.database.rpc.local_sockets import database_name
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan, plan_launch, read_options
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX
-from rayft.actors.rpc.local_sockets import database_name
-from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["EmbeddedDatabase"]
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any, TypeVar
 
-from rayft.actors.config import refuse_flag, shown
+from rayft.actors.base.config import refuse_flag, shown
 
 __all__ = ["flags", "read_directory", "read_file", "read_number", "read_path"]
 

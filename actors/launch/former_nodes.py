@@ -15,7 +15,7 @@ from __future__ import annotations
 from contextlib import closing
 from typing import Any
 
-from rayft.actors.errors import RayftError
+from rayft.actors.base.errors import RayftError
 
 __all__ = ["sign_off_former_nodes"]
 

@@ -20,7 +20,7 @@ from typing import Any
 
 from rayft.actors.launch.quiet_agent import ADDRESS, DASHBOARD_PORTS, ENVIRONMENT_PORTS, PORT
 from rayft.actors.launch.worker_forks import PREPARED, ForkServer, can_fork_workers
-from rayft.actors.prctl import end_with_parent
+from rayft.actors.platform.prctl import end_with_parent
 
 __all__ = ["PARENT", "leave_out_dashboard", "with_quiet_agent"]
 

@@ -39,8 +39,8 @@ from typing import Any, Literal, NoReturn
 
 import click
 
-from rayft.actors.addresses import join_host_port
-from rayft.actors.config import (
+from rayft.actors.base.addresses import join_host_port
+from rayft.actors.base.config import (
     PORT_MAX,
     SEED_RAFT,
     ConfigurationError,
@@ -56,10 +56,11 @@ from rayft.actors.config import (
     refuse_flag,
     shown,
 )
-from rayft.actors.errors import DirectoryRefused
-from rayft.actors.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from rayft.actors.formats import installed_version
-from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.base.formats import installed_version
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.authentication_options import (
     access_warnings,
     authentication_options,
@@ -75,7 +76,6 @@ from rayft.actors.launch.query_options import (
     query_options,
     read_query_options,
 )
-from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = [
     "BAD_CONFIGURATION_STATUS",
@@ -466,7 +466,7 @@ def plan_launch(options: Options) -> LaunchPlan:
     """Read the files that ``options`` names and decide what is started, where and with which data.
 
     Reads, and writes nothing. Raises :class:`ConfigurationError`, or
-    :class:`~rayft.actors.errors.DirectoryRefused` for a directory that is none of ours.
+    :class:`~rayft.actors.base.errors.DirectoryRefused` for a directory that is none of ours.
     """
     options.validate()
     mode, coordination, raft = _cluster(options)

@@ -12,10 +12,10 @@ import socket
 import time
 from pathlib import Path
 
-from rayft.actors.config import host_key, is_loopback
-from rayft.actors.errors import DirectoryRefused, RayftError
+from rayft.actors.base.config import host_key, is_loopback
+from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan
-from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["check_host", "check_room"]
 

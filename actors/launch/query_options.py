@@ -10,11 +10,11 @@ import os
 
 import click
 
-from rayft.actors import limits
-from rayft.actors.addresses import parse_address, write_host_port
-from rayft.actors.config import refuse_flag, shown
-from rayft.actors.execution.csv_sources.downloads import HTTPS_PORT
-from rayft.actors.execution.query_settings import (
+from rayft.actors.base import limits
+from rayft.actors.base.addresses import parse_address, write_host_port
+from rayft.actors.base.config import refuse_flag, shown
+from rayft.actors.database.execution.csv_sources.downloads import HTTPS_PORT
+from rayft.actors.database.execution.query_settings import (
     DEFAULT_QUERIES,
     EDITIONS,
     ISOLATION_LEVELS,

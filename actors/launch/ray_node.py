@@ -31,15 +31,15 @@ from math import inf
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.addresses import write_host_port
-from rayft.actors.config import Member, is_loopback
-from rayft.actors.errors import RayftError
+from rayft.actors.base.addresses import write_host_port
+from rayft.actors.base.config import Member, is_loopback
+from rayft.actors.base.errors import RayftError
 from rayft.actors.launch.former_nodes import sign_off_former_nodes
 from rayft.actors.launch.lean_ray import PARENT, leave_out_dashboard
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
 from rayft.actors.launch.worker_start import JOB_FILE
-from rayft.actors.pickled_names import use_released_names
+from rayft.actors.platform.pickled_names import use_released_names
 
 __all__ = [
     "NAMESPACE",

@@ -15,7 +15,7 @@ import os
 import secrets
 from pathlib import Path
 
-from rayft.actors.errors import RayftError
+from rayft.actors.base.errors import RayftError
 
 __all__ = ["NAME", "choose_token", "choose_token_for_embedded", "keep_token", "put_token_back"]
 

@@ -11,7 +11,7 @@ from importlib import import_module
 from operator import methodcaller
 from typing import Any
 
-from rayft.actors.execution import algorithms
+from rayft.actors.database.execution import algorithms
 from rayft.graph.algorithms.catalogue import Job
 from rayft.graph.errors import GraphError, LimitError
 

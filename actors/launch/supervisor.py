@@ -27,21 +27,21 @@ import ray
 from ray.exceptions import RayError
 from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
-from rayft.actors.addresses import parse_address, write_host_port
-from rayft.actors.config import is_loopback
-from rayft.actors.errors import DiskFailure, RayftError, ServerRemoved, explain_disk_error
-from rayft.actors.gateway.gateway_actor import GatewayActor
+from rayft.actors.base.addresses import parse_address, write_host_port
+from rayft.actors.base.config import is_loopback
+from rayft.actors.base.errors import DiskFailure, RayftError, ServerRemoved, explain_disk_error
+from rayft.actors.base.logs import log
+from rayft.actors.database.gateway.gateway_actor import GatewayActor
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.server.server_actor import ServerActor
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.channel_ports import PeerPorts, channel_port
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
-from rayft.actors.logs import log
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.server.server_actor import ServerActor
-from rayft.actors.server.server_settings import ServerSettings
-from rayft.actors.storage.data_directory import DataDirectory
 
 __all__ = ["Supervisor"]
 

@@ -40,11 +40,11 @@ RAY_THAT_FORKS = (2, 61)  # the first that was tried so
 
 PREPARED = (
     "ray._private.workers.default_worker",
-    "rayft.actors.server.server_actor",
-    "rayft.actors.server.server_process",
-    "rayft.actors.server.reader_actor",
-    "rayft.actors.gateway.gateway_actor",
-    "rayft.actors.gateway.gateway",
+    "rayft.actors.database.server.server_actor",
+    "rayft.actors.database.server.server_process",
+    "rayft.actors.database.server.reader_actor",
+    "rayft.actors.database.gateway.gateway_actor",
+    "rayft.actors.database.gateway.gateway",
     "structlog",
 )
 LOOK_SECONDS = 2.0  # between two looks whether the fork server's parent has ended

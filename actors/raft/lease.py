@@ -8,7 +8,7 @@ that has died is replaced as soon as without leases.
 Clocks need not agree, but they must run about equally fast. The leader counts from before it asked
 and uses three quarters of what was promised; the follower counts from when it was asked. So reads
 are linearizable as long as no server's clock runs a quarter faster than another's. So the
-clock must also run while a host sleeps (``actors/clock.py``).
+clock must also run while a host sleeps (``actors/base/clock.py``).
 
 Two things could break a promise, and do not:
 

@@ -38,7 +38,7 @@ sys.path[:0] = [str(ROOT / "benchmarks")]
 
 from local_cluster import free_ports, kill_server, server_pid  # noqa: E402
 
-from rayft.actors.prctl import end_with_parent  # noqa: E402
+from rayft.actors.platform.prctl import end_with_parent  # noqa: E402
 
 __all__ = [
     "SERVERS",

@@ -21,14 +21,14 @@ import pytest
 from neo4j.exceptions import DriverError, Neo4jError, TransientError
 from running import SERVERS, Cluster, Command, Place, eventually, values
 
-from rayft.actors import limits
-from rayft.actors.backup.files import (
+from rayft.actors.base import limits
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.tools.backup.files import (
     inspect_backup,
     receive_backup,
 )
-from rayft.actors.backup.saved import SavedBackup
-from rayft.actors.backup.upload import Uploader
-from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.tools.backup.saved import SavedBackup
+from rayft.actors.tools.backup.upload import Uploader
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 

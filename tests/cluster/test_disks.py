@@ -6,8 +6,8 @@ import pytest
 from running import SERVERS, Cluster, Place, eventually, values
 from test_safety import _refusal, small_disk
 
-from rayft.actors.limits import DISK_FREE_BYTES_MIN
-from rayft.actors.storage.disk import FileDisk
+from rayft.actors.base.limits import DISK_FREE_BYTES_MIN
+from rayft.actors.database.storage.disk import FileDisk
 
 pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 

@@ -38,7 +38,9 @@ def expected() -> set[str]:
     def below(folder: Path, pattern: str) -> set[str]:
         return {path.relative_to(folder).as_posix() for path in folder.glob(pattern)}
 
-    files = below(ROOT, "actors/gateway/page/*") | below(ROOT / "rayft", "*.py") | {"py.typed"}
+    files = (
+        below(ROOT, "actors/database/gateway/page/*") | below(ROOT / "rayft", "*.py") | {"py.typed"}
+    )
     for top in ("actors", "bolt", "graph"):
         files |= below(ROOT, f"{top}/**/*.py")
     return {f"rayft/{name}" for name in files} | below(ROOT / "compat", "**/*.py")

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 from running import SERVERS, START_SECONDS, Cluster, Place, eventually, free_ports
 
-from rayft.actors.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.data_directory import DataDirectory
 
 pytestmark = pytest.mark.cluster
 

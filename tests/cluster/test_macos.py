@@ -12,9 +12,8 @@ pytestmark = [pytest.mark.cluster, pytest.mark.slow]
 
 def test_servers_start_and_answer(place: Place, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYTHONPATH", str(ROOT / "tests" / "macos"))
-    program = (
-        "import os, rayft.actors.storage.disk as d; print(hasattr(os, 'fdatasync'), d.__file__)"
-    )
+    program = "import os, rayft.actors.database.storage.disk as d"
+    program += "; print(hasattr(os, 'fdatasync'), d.__file__)"
     assert (
         place.run_program([sys.executable, "-c", program]).wait_for("disk.py").startswith("False")
     )

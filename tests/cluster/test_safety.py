@@ -27,8 +27,8 @@ from running import (
     write_configuration,
 )
 
-from rayft.actors.limits import DISK_FREE_BYTES_MIN
-from rayft.actors.storage.disk import FileDisk
+from rayft.actors.base.limits import DISK_FREE_BYTES_MIN
+from rayft.actors.database.storage.disk import FileDisk
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 

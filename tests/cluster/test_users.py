@@ -16,7 +16,7 @@ import pytest
 from neo4j.exceptions import AuthError, Forbidden
 from running import SERVERS, Cluster, Place, eventually, values, write_configuration
 
-from tests.unit.actors.gateway.token_issuer import AUDIENCE, Issuer
+from tests.unit.actors.database.gateway.token_issuer import AUDIENCE, Issuer
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 

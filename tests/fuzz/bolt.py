@@ -29,21 +29,21 @@ from typing import Any
 import structlog
 from structlog.testing import capture_logs
 
-from rayft.actors import limits
-from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION
-from rayft.actors.formats import NEWEST
-from rayft.actors.gateway.cluster.router import Router
-from rayft.actors.gateway.connections.admission import Admission, Visitor
-from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
-from rayft.actors.gateway.connections.listener import is_http
-from rayft.actors.gateway.connections.metrics import Metrics
-from rayft.actors.gateway.connections.pages import Pages
-from rayft.actors.gateway.connections.websocket import WebSocket
-from rayft.actors.gateway.security.authentication import Authenticator
-from rayft.actors.rpc.codec import decode_replies, decode_requests
-from rayft.actors.rpc.dialects import DIALECTS
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.requests import Cancel
+from rayft.actors.base import limits
+from rayft.actors.base.formats import NEWEST
+from rayft.actors.database.auth.authentication_settings import NO_AUTHENTICATION
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.connections.listener import is_http
+from rayft.actors.database.gateway.connections.metrics import Metrics
+from rayft.actors.database.gateway.connections.pages import Pages
+from rayft.actors.database.gateway.connections.websocket import WebSocket
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.rpc.codec import decode_replies, decode_requests
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.requests import Cancel
 from rayft.bolt.errors import ParameterError, RemoteProtocolError
 from rayft.bolt.framing import Deframer
 from rayft.bolt.records import decode_parameters

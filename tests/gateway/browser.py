@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.gateway.http.answers import TYPED_JSON, Lines
-from rayft.actors.statements.refused_writes import ADDING, refusal_text
+from rayft.actors.database.gateway.http.answers import TYPED_JSON, Lines
+from rayft.actors.database.statements.refused_writes import ADDING, refusal_text
 
 __all__ = ["layout_faults", "memory_shortage", "opened_page", "run_query", "wait_for_rest"]
 

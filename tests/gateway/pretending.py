@@ -12,10 +12,10 @@ from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
 
-from rayft.actors.rpc.codec import decode_requests, encode_replies
-from rayft.actors.rpc.dialects import DIALECTS
-from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import (
+from rayft.actors.database.rpc.codec import decode_requests, encode_replies
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import (
     Administer,
     Cancel,
     Pull,

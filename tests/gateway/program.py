@@ -19,13 +19,13 @@ from typing import Any
 
 import uvloop
 
-from rayft.actors import limits
-from rayft.actors.auth import passwords
-from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.execution.query_settings import DEFAULT_QUERIES
-from rayft.actors.gateway.bolt_settings import BoltSettings
-from rayft.actors.gateway.gateway import Gateway
-from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.base import limits
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.database.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.gateway.gateway import Gateway
+from rayft.actors.database.rpc.introduction import Introduction
 from tests.gateway.pretending import PretendingServer
 
 

@@ -12,11 +12,11 @@ from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
 
-from rayft.actors import formats
-from rayft.actors.gateway.gateway import Gateway
-from rayft.actors.rpc.codec import decode_requests, encode_replies
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.replies import Reply
+from rayft.actors.base import formats
+from rayft.actors.database.gateway.gateway import Gateway
+from rayft.actors.database.rpc.codec import decode_requests, encode_replies
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.replies import Reply
 
 sys.path.insert(0, str(Path(__file__).parents[1] / "unit" / "actors"))
 from little_cluster import LittleCluster, Server

@@ -32,7 +32,7 @@ def eventually(probe: Callable[[], T], what: str, seconds: float = PATIENCE_SECO
 class GatewayProcess:
     """A gateway with ``settings`` (fields of ``BoltSettings``); a context manager.
 
-    ``limits``: constants of ``rayft.actors.limits`` that are to be others.
+    ``limits``: constants of ``rayft.actors.base.limits`` that are to be others.
     """
 
     def __init__(

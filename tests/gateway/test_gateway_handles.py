@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 import rayft
-from rayft.actors.rpc import local_sockets
+from rayft.actors.database.rpc import local_sockets
 from tests.gateway.running import GatewayProcess
 
 

@@ -18,7 +18,7 @@ from websockets.exceptions import ConnectionClosed, InvalidStatus
 from websockets.frames import Frame, Opcode
 from websockets.sync.client import ClientConnection, connect
 
-from rayft.actors.gateway.connections.websocket import may_connect
+from rayft.actors.database.gateway.connections.websocket import may_connect
 from tests.gateway.conftest import Pair
 from tests.gateway.running import GatewayProcess
 from tests.gateway.wire import HANDSHAKE, HELLO, LOGON, PULL, message, run

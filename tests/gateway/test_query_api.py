@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.gateway.http.origins import Origins
+from rayft.actors.database.gateway.http.origins import Origins
 from tests.gateway.running import GatewayProcess
 
 QUERY = "/db/neo4j/query/v2"

@@ -18,13 +18,13 @@ import numpy as np
 import pytest
 from neo4j.time import DateTime
 
-from rayft.actors.transfer import exporter
-from rayft.actors.transfer.cypher_writer import CypherWriter
-from rayft.actors.transfer.entities import GraphWriter
-from rayft.actors.transfer.graphml import GraphMLWriter
-from rayft.actors.transfer.json_lines import JsonLinesWriter
-from rayft.actors.transfer.tables.csv_writer import CsvWriter
-from rayft.actors.transfer.tables.parquet_files import ParquetWriter
+from rayft.actors.tools.transfer import exporter
+from rayft.actors.tools.transfer.cypher_writer import CypherWriter
+from rayft.actors.tools.transfer.entities import GraphWriter
+from rayft.actors.tools.transfer.graphml import GraphMLWriter
+from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
+from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
+from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
 from rayft.graph.branches.diff import diff
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.engine import Engine, QueryLimits, Transaction

@@ -27,7 +27,7 @@ from glob import glob
 from pathlib import Path
 from types import TracebackType
 
-from rayft.actors.prctl import end_with_parent
+from rayft.actors.platform.prctl import end_with_parent
 from tests.cluster.running import ROOT, Command, Place, eventually
 from tests.nemesis import network
 from tests.nemesis.network import Network

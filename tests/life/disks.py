@@ -6,8 +6,8 @@ from random import Random
 
 from little_cluster import Server
 
-from rayft.actors.execution.database import owner_of
-from rayft.actors.storage.block_files import Place, file_name
+from rayft.actors.database.execution.database import owner_of
+from rayft.actors.database.storage.block_files import Place, file_name
 from rayft.graph.storage.base.blocks import block_name, blocks_of
 
 

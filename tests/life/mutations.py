@@ -13,18 +13,18 @@ import pytest
 import structlog
 from pytest import MonkeyPatch
 
-from rayft.actors.backup import choosing, retention, verification
-from rayft.actors.backup.access import SavedAccess
-from rayft.actors.backup.standby import cluster as standby_cluster
-from rayft.actors.databases import quota
-from rayft.actors.execution.database import Databases
-from rayft.actors.server.assembly import Assembly
-from rayft.actors.server.repair import erasure
-from rayft.actors.server.repair.lending import Lending
-from rayft.actors.server.repair.repairing import Repairer
-from rayft.actors.server.repair.space import Space
-from rayft.actors.state_machine.room_watch import RoomWatch
-from rayft.actors.storage.block_directory import BlockDirectory
+from rayft.actors.database.databases import quota
+from rayft.actors.database.execution.database import Databases
+from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.server.repair import erasure
+from rayft.actors.database.server.repair.lending import Lending
+from rayft.actors.database.server.repair.repairing import Repairer
+from rayft.actors.database.server.repair.space import Space
+from rayft.actors.database.state_machine.room_watch import RoomWatch
+from rayft.actors.database.storage.block_directory import BlockDirectory
+from rayft.actors.tools.backup import choosing, retention, verification
+from rayft.actors.tools.backup.access import SavedAccess
+from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from tests.life import site
 from tests.life.running import live
 
@@ -134,7 +134,9 @@ def users_stay_behind(patch: MonkeyPatch) -> None:
 
 @mutation("create_branch back_up_on_schedule lose_everything", servers=1)
 def branches_stay_behind(patch: MonkeyPatch) -> None:
-    patch.setattr("rayft.actors.state_machine.replica.Replica._restore_branches", lambda *_: None)
+    patch.setattr(
+        "rayft.actors.database.state_machine.replica.Replica._restore_branches", lambda *_: None
+    )
 
 
 @mutation("back_up_on_schedule lose_everything", servers=1)

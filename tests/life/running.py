@@ -12,8 +12,8 @@ from tempfile import TemporaryDirectory
 
 import pytest
 
-from rayft.actors import limits
-from rayft.actors.auth import passwords
+from rayft.actors.base import limits
+from rayft.actors.database.auth import passwords
 from tests.life import steps
 from tests.life.life import CHECKS, STEPS, Life, NotNow
 from tests.life.site import ADMINISTRATOR, PASSWORD

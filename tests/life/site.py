@@ -12,10 +12,10 @@ import neo4j
 from bolt_cluster import BoltCluster
 from little_cluster import Server
 
-from rayft.actors.auth import passwords
-from rayft.actors.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.cli.administration_commands import _status_by
 from rayft.actors.cli.cluster_status import ClusterStatus
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from tests.life.model import Graph, Node
 
 ADMINISTRATOR, PASSWORD = "ada", "a long password"

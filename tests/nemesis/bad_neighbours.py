@@ -50,7 +50,7 @@ READ = "MATCH (c:Counter {id: $id}) RETURN c.n"
 WRITE = "MATCH (c:Counter {id: $id}) SET c.n = c.n + 1"
 REGISTER = """
 import ctypes, os, rayft
-from rayft.actors.rpc.local_sockets import found_sockets
+from rayft.actors.database.rpc.local_sockets import found_sockets
 
 def hold(seconds):
     return ctypes.PyDLL(None).usleep(seconds * 1_000_000)  # PyDLL keeps the interpreter's lock

@@ -8,7 +8,7 @@ import urllib.request
 
 import pytest
 
-from rayft.actors.statements.refused_writes import ADDING, refusal_text
+from rayft.actors.database.statements.refused_writes import ADDING, refusal_text
 from tests.cluster.running import SERVERS, Cluster, eventually, new_place
 from tests.nemesis.bad_neighbours import Cap, Neighbours, Sizes, highest_term
 

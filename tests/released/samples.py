@@ -15,21 +15,21 @@ import cloudpickle
 import numpy as np
 
 import rayft
-from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.backup.files import BackupRefused
-from rayft.actors.config import ConfigurationError
-from rayft.actors.errors import NoLeader
-from rayft.actors.execution.engine_factory import GraphReader
-from rayft.actors.execution.query_settings import QuerySettings
-from rayft.actors.gateway.bolt_settings import BoltSettings
-from rayft.actors.gateway.gateway_actor import GatewayActor
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.base.errors import NoLeader
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.execution.engine_factory import GraphReader
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.gateway.gateway_actor import GatewayActor
+from rayft.actors.database.rpc.bridge import RemoteActor
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.server.server_actor import ServerActor
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.launch.released_task import _run
-from rayft.actors.pickled_names import use_released_names
-from rayft.actors.rpc.bridge import RemoteActor
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.server.server_actor import ServerActor
-from rayft.actors.server.server_settings import ServerSettings
-from rayft.actors.storage.backup_file import BackupHead
+from rayft.actors.platform.pickled_names import use_released_names
+from rayft.actors.tools.backup.files import BackupRefused
 from rayft.graph.algorithms.catalogue import Job
 from rayft.graph.algorithms.projection import Graph
 from rayft.graph.errors import LimitError

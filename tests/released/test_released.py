@@ -23,13 +23,13 @@ import pytest
 from packaging.version import Version
 
 import rayft
-from rayft.actors.execution.user_code import read_registration
-from rayft.actors.pickled_names import NAMES, loads
-from rayft.actors.state_machine.recovery import Recovery
-from rayft.actors.state_machine.replica import Replica
-from rayft.actors.storage.backup_file import load_backup
-from rayft.actors.storage.disk import FileDisk
-from rayft.actors.storage.snapshots import SnapshotStore
+from rayft.actors.database.execution.user_code import read_registration
+from rayft.actors.database.state_machine.recovery import Recovery
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.backup_file import load_backup
+from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.actors.platform.pickled_names import NAMES, loads
 from rayft.graph.storage.digest import digest
 from tests.released.samples import samples
 
@@ -91,7 +91,7 @@ def _settled(sample: Any) -> bytes:
 
 AS_A_SERVER = """
 import cloudpickle
-from rayft.actors.pickled_names import use_released_names
+from rayft.actors.platform.pickled_names import use_released_names
 use_released_names()
 from actors.gateway_actor import GatewayActor
 from actors.server_actor import ServerActor
@@ -126,7 +126,8 @@ def test_a_program_loads_what_it_saved_with_a_release(tmp_path: Path) -> None:
 
 OWN_PACKAGES = """
 import importlib.util
-import rayft.actors.server.server_actor, rayft.actors.gateway.gateway_actor, rayft.actors.rpc.bridge
+import rayft.actors.database.server.server_actor, rayft.actors.database.gateway.gateway_actor
+import rayft.actors.database.rpc.bridge
 rayft.connect
 assert not {"actors", "graph", "bolt"} & set(sys.modules)
 import actors, graph

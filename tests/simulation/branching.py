@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from rayft.actors.gateway.http.bolt_client import BoltClient
+from rayft.actors.database.gateway.http.bolt_client import BoltClient
 from rayft.bolt import status as codes
 from tests.checkers.history import Outcome
 from tests.simulation.gateway import rows_of

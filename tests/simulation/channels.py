@@ -1,8 +1,8 @@
 """The way from a gateway to a server, which changes between calls and a channel by chance.
 
-The numbers, and what is sent again, are the product's (``actors/rpc/message_order.py``). A channel
-is faster than calls, so what goes through it overtakes them; when it breaks, what was on its way is
-lost from some message on, and what is not lost may come after its own copy.
+The numbers, and what is sent again, are the product's (``actors/database/rpc/message_order.py``). A
+channel is faster than calls, so what goes through it overtakes them; when it breaks, what was on
+its way is lost from some message on, and what is not lost may come after its own copy.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rayft.actors import formats
-from rayft.actors.rpc.message_order import Sender
+from rayft.actors.base import formats
+from rayft.actors.database.rpc.message_order import Sender
 
 if TYPE_CHECKING:
     from tests.simulation.process import Process

@@ -15,7 +15,10 @@ from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.execution.database import Database
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.rpc.peer_messages import FreshnessTold
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.roots import opened
 from rayft.actors.raft import invariants
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.messages import (
@@ -28,9 +31,6 @@ from rayft.actors.raft.messages import (
 )
 from rayft.actors.raft.quorum import majority
 from rayft.actors.raft.ready import HardState, Role, SnapshotMark
-from rayft.actors.rpc.peer_messages import FreshnessTold
-from rayft.actors.storage.damage import DamageError
-from rayft.actors.storage.roots import opened
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from tests.checkers.integrity import check_integrity

@@ -14,8 +14,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.bookmarks import bookmark_of, index_of
-from rayft.actors.gateway.http.bolt_client import BoltFailure
+from rayft.actors.base.bookmarks import bookmark_of, index_of
+from rayft.actors.database.gateway.http.bolt_client import BoltFailure
 from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, NOT_A_LEADER
 from tests.checkers.history import Operation, Outcome
 from tests.simulation import meeting, oracle, verdicts

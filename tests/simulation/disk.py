@@ -18,8 +18,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
 
-from rayft.actors.errors import DiskFailure
-from rayft.actors.storage.disk import FileDisk
+from rayft.actors.base.errors import DiskFailure
+from rayft.actors.database.storage.disk import FileDisk
 
 __all__ = ["PowerCut", "SimulatedDisk", "Trap"]
 

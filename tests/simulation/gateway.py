@@ -12,14 +12,14 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.execution.query_settings import QuerySettings
-from rayft.actors.gateway.cluster.router import Router
-from rayft.actors.gateway.cluster.vouching import vouch_for
-from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
-from rayft.actors.gateway.http.bolt_client import BoltClient, BoltFailure
-from rayft.actors.gateway.security.authentication import Authenticator
-from rayft.actors.rpc.codec import decode_replies
-from rayft.actors.rpc.introduction import Introduction
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.vouching import vouch_for
+from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.http.bolt_client import BoltClient, BoltFailure
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.rpc.codec import decode_replies
+from rayft.actors.database.rpc.introduction import Introduction
 from rayft.bolt.packer import Packer
 from tests.simulation.channels import SimulatedChannel
 

@@ -10,9 +10,14 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from rayft.actors import formats
-from rayft.actors.errors import DirectoryRefused, DiskFailure, ServerRemoved
-from rayft.actors.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity, _checked
+from rayft.actors.base import formats
+from rayft.actors.base.errors import DirectoryRefused, DiskFailure, ServerRemoved
+from rayft.actors.database.storage.data_directory import (
+    FORMAT_VERSION,
+    DataDirectory,
+    Identity,
+    _checked,
+)
 from rayft.graph.errors import CorruptionError
 from tests.simulation.disk import PowerCut, SimulatedDisk
 from tests.simulation.process import Ended, Process

@@ -6,10 +6,10 @@ from typing import Any
 
 from pytest import MonkeyPatch as Patch
 
-from rayft.actors.execution.isolation import recording, refreshing
-from rayft.actors.execution.isolation.locks import WriteLocks
-from rayft.actors.execution.isolation.recording import Recording
-from rayft.actors.state_machine.commit.writer import Writer
+from rayft.actors.database.execution.isolation import recording, refreshing
+from rayft.actors.database.execution.isolation.locks import WriteLocks
+from rayft.actors.database.execution.isolation.recording import Recording
+from rayft.actors.database.state_machine.commit.writer import Writer
 
 
 def later_statements_do_not_wait(patch: Patch) -> None:

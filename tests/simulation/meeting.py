@@ -12,7 +12,7 @@ import asyncio
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.gateway.http.bolt_client import BoltClient, BoltFailure
+from rayft.actors.database.gateway.http.bolt_client import BoltClient, BoltFailure
 from rayft.bolt import status as codes
 from tests.checkers.history import Outcome
 from tests.simulation.gateway import GatewayLost, rows_of

@@ -27,34 +27,34 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.errors import DiskFailure
-from rayft.actors.execution.context import UNBOUND
-from rayft.actors.execution.database import Database
-from rayft.actors.execution.executor import Executor
-from rayft.actors.execution.isolation.conflicts import ConflictLog
-from rayft.actors.execution.isolation.sent_rows import SentRows
-from rayft.actors.gateway.cluster import vouching
-from rayft.actors.past import past
+from rayft.actors.base.errors import DiskFailure
+from rayft.actors.database.execution.context import UNBOUND
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.isolation.conflicts import ConflictLog
+from rayft.actors.database.execution.isolation.sent_rows import SentRows
+from rayft.actors.database.gateway.cluster import vouching
+from rayft.actors.database.past import past
+from rayft.actors.database.rpc.message_order import Receiver
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.server.event_loop import RaftServer
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.freshness import Freshness
+from rayft.actors.database.state_machine.outcomes import OutcomeTable
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.witness import WitnessMachine
+from rayft.actors.database.storage.block_files import BlockFile, BlockWriter
+from rayft.actors.database.storage.checkpoint_transfer import BlockReceiver
+from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter
+from rayft.actors.database.storage.snapshots import SnapshotMeta
+from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.raft import follower, leader, quorum, stalls
 from rayft.actors.raft.core import _LOCAL_HANDLERS, _PEER_HANDLERS
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import PreVoteRequest, SnapshotChunk, Stalled, VoteRequest
 from rayft.actors.raft.ready import SnapshotMark
 from rayft.actors.raft.state import Leadership, Receiving, State
-from rayft.actors.rpc.message_order import Receiver
-from rayft.actors.rpc.replies import Status
-from rayft.actors.server.assembly import Assembly
-from rayft.actors.server.event_loop import RaftServer
-from rayft.actors.state_machine.commit.writer import Writer
-from rayft.actors.state_machine.freshness import Freshness
-from rayft.actors.state_machine.outcomes import OutcomeTable
-from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.witness import WitnessMachine
-from rayft.actors.storage.block_files import BlockFile, BlockWriter
-from rayft.actors.storage.checkpoint_transfer import BlockReceiver
-from rayft.actors.storage.checkpoint_writer import CheckpointWriter
-from rayft.actors.storage.snapshots import SnapshotMeta
-from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.read_set import ReadSet
 from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.entity_changes import RelationshipDeleted

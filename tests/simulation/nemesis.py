@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rayft.actors import limits
+from rayft.actors.base import limits
 from rayft.actors.raft.messages import PeerDown
 from rayft.actors.raft.ready import Role
 from tests.simulation.disk import ROOM, Trap

@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rayft.actors.gateway.http.bolt_client import BoltFailure
+from rayft.actors.database.gateway.http.bolt_client import BoltFailure
 from rayft.actors.raft.membership import MemberRole
 from tests.simulation.gateway import GatewayLost, rows_of
 from tests.simulation.process import address_of

@@ -16,22 +16,22 @@ from typing import TYPE_CHECKING, Any
 
 from neo4j.time import DateTime
 
-from rayft.actors.addresses import Place
-from rayft.actors.errors import DiskFailure, Diverged, Restart
-from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.base.addresses import Place
+from rayft.actors.base.errors import DiskFailure, Diverged, Restart
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.rpc.codec import encode_replies
+from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
+from rayft.actors.database.rpc.pulse import Beat
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import RaftInfo, Request
+from rayft.actors.database.server.administration_server import GatewayGone, GatewayMet, PeerMet
+from rayft.actors.database.server.assembly import Assembly, Inbox, Surroundings
+from rayft.actors.database.server.event_loop import FromPeer
+from rayft.actors.database.server.mailbox import ServerMailbox
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.server.worker import PUT_OFF_SECONDS
+from rayft.actors.database.state_machine.events import ReadRequest
 from rayft.actors.raft.messages import PeerDown, Tick
-from rayft.actors.rpc.codec import encode_replies
-from rayft.actors.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
-from rayft.actors.rpc.pulse import Beat
-from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import RaftInfo, Request
-from rayft.actors.server.administration_server import GatewayGone, GatewayMet, PeerMet
-from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
-from rayft.actors.server.event_loop import FromPeer
-from rayft.actors.server.mailbox import ServerMailbox
-from rayft.actors.server.server_settings import ServerSettings
-from rayft.actors.server.worker import PUT_OFF_SECONDS
-from rayft.actors.state_machine.events import ReadRequest
 from rayft.graph.cypher.codegen import policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.procedures.procedures import Procedure, Procedures

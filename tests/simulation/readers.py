@@ -12,10 +12,10 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
-from rayft.actors.errors import DiskFailure
-from rayft.actors.execution.runtime import Runtime
-from rayft.actors.readers.messages import Answer, decode_for_server
-from rayft.actors.readers.reader import Reader
+from rayft.actors.base.errors import DiskFailure
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.readers.messages import Answer, decode_for_server
+from rayft.actors.database.readers.reader import Reader
 from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
 from tests.simulation.world import US

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING
 
-from rayft.actors.gateway.http.bolt_client import BoltClient, BoltFailure
+from rayft.actors.database.gateway.http.bolt_client import BoltClient, BoltFailure
 from rayft.bolt import status as codes
 from tests.checkers.history import Outcome
 from tests.simulation.branching import READ, TRUNK, WRITE

@@ -22,12 +22,12 @@ from typing import Any
 
 import structlog
 
-from rayft.actors import formats, limits
+from rayft.actors.base import formats, limits
+from rayft.actors.database.readers import handover, reader
+from rayft.actors.database.server import scrubber
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.storage import block_table, merging
 from rayft.actors.raft.membership import MemberRole, Membership
-from rayft.actors.readers import handover, reader
-from rayft.actors.server import scrubber
-from rayft.actors.state_machine import log_commands
-from rayft.actors.storage import block_table, merging
 from tests.simulation.checks import Checks
 from tests.simulation.clients import Clients
 from tests.simulation.gateway import SimulatedGateway

@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rayft.actors import formats
+from rayft.actors.base import formats
+from rayft.actors.database.state_machine.events import ReadRequest
 from rayft.actors.raft.ready import Role
-from rayft.actors.state_machine.events import ReadRequest
 from tests.simulation.world import SimulationFailure
 
 if TYPE_CHECKING:

@@ -51,7 +51,7 @@ NEEDS_ALL_SERVERS = ("left behind", "old leader returns")
 # Of clocks that are even enough for leases, where they neither stand still nor jump.
 EVEN_SKEW = 100
 
-# How likely a run is an upgrade (``actors/formats.py``).
+# How likely a run is an upgrade (``actors/base/formats.py``).
 UPGRADES = 0.3
 
 

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from rayft.actors.errors import DiskFailure
+from rayft.actors.base.errors import DiskFailure
 from tests.simulation.disk import SECTOR, PowerCut, SimulatedDisk, Trap
 from tests.simulation.loop import SimulatedLoop
 from tests.simulation.world import US, Clock, Scheduler, SimulationFailure

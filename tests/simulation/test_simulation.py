@@ -179,7 +179,7 @@ def test_a_cluster_that_does_not_recover_fails_the_run(monkeypatch: pytest.Monke
 
 
 def test_an_exception_is_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
-    from rayft.actors.state_machine.state_machine import StateMachine
+    from rayft.actors.database.state_machine.state_machine import StateMachine
 
     def broken(machine: StateMachine) -> float:
         raise ZeroDivisionError("a defect")

@@ -1,4 +1,4 @@
-"""Servers of two versions, side by side, and upgraded one after the other (``actors/formats.py``).
+"""Servers of two versions, side by side, and upgraded one after the other (``formats.py``).
 
 A server of the older version writes and reads nothing but what that version did: its envelopes, its
 log entries, its snapshots. It would break off at anything newer, and so fail the run.

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 import yaml
 
-from rayft.actors.gateway.connections.metrics import Metrics
+from rayft.actors.database.gateway.connections.metrics import Metrics
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 _METRIC = re.compile(r"\brayft_\w+")

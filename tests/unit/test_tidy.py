@@ -34,9 +34,9 @@ BANNED_EVERYWHERE = {"cloudpickle", "dill", "marshal", "pickle", "shelve"}
 BANNED_CALLS = {"eval", "exec", "yaml.load", "yaml.unsafe_load"}
 CODE_FROM_DATA: dict[str, str] = {
     "graph/cypher/codegen/source.py:exec": "the generator's own text; users' values are constants",
-    "actors/execution/user_code.py:cloudpickle": "users' functions, which an operator has to allow",
-    "actors/pickled_names.py:pickle": "users' functions, under the names of any release",
-    "actors/rpc/bridge.py:pickle": "introductions; anything but plain values and them is refused",
+    "actors/database/execution/user_code.py:cloudpickle": "users' functions, if an operator allows",
+    "actors/platform/pickled_names.py:pickle": "users' functions, under the names of any release",
+    "actors/database/rpc/bridge.py:pickle": "introductions and plain values, nothing else",
 }
 
 # Every process imports this file, so it loads the names that it hands on at their first use.
@@ -44,25 +44,25 @@ LAZY_EXPORTS = "rayft/__init__.py"
 
 # Ray stays behind few doors, so that all the rest is tested without it.
 RAY_FILES = {
-    "actors/execution/algorithms.py",  # heavy algorithms are tasks
-    "actors/client/embedded_registry.py",
-    "actors/client/ray_datasets.py",
+    "actors/database/execution/algorithms.py",  # heavy algorithms are tasks
+    "actors/tools/client/embedded_registry.py",
+    "actors/tools/client/ray_datasets.py",
     "actors/cli/main.py",
     "actors/cli/cloud.py",
     "actors/launch/lean_ray.py",
     "actors/launch/worker_forks.py",
     "actors/launch/ray_node.py",
     "actors/launch/former_nodes.py",
-    "actors/gateway/gateway.py",
-    "actors/gateway/gateway_actor.py",
-    "actors/rpc/ray_registry.py",
+    "actors/database/gateway/gateway.py",
+    "actors/database/gateway/gateway_actor.py",
+    "actors/database/rpc/ray_registry.py",
     "actors/launch/discovery.py",
-    "actors/server/server_actor.py",
-    "actors/server/server_process.py",
+    "actors/database/server/server_actor.py",
+    "actors/database/server/server_process.py",
     "actors/launch/supervisor.py",
-    "actors/server/reader_launcher.py",
-    "actors/rpc/bridge.py",
-    "actors/rpc/transport.py",
+    "actors/database/server/reader_launcher.py",
+    "actors/database/rpc/bridge.py",
+    "actors/database/rpc/transport.py",
 }
 
 # What would make two servers differ, or a test depend on more than its seed.
@@ -340,7 +340,7 @@ BREACHES: list[tuple[Rule, str, str]] = [
     (code_from_data, "graph/x.py", "import marshal as m"),
     (code_from_data, "graph/x.py", "eval('1')"),
     (code_from_data, "graph/x.py", "yaml.load(text)"),
-    (ray_elsewhere, "actors/storage/wal.py", "import ray.util.state"),
+    (ray_elsewhere, "actors/database/storage/wal.py", "import ray.util.state"),
     (ray_elsewhere, "graph/x.py", "from ray import remote"),
     (impure_import, "actors/raft/core.py", "import os, time"),
     (impure_import, "actors/raft/core.py", "from random import randint"),
@@ -368,9 +368,9 @@ FINE: list[tuple[Rule, str, str]] = [
     (starred_literal, "graph/x.py", "f(*(a for a in b), *(c or ()))"),
     (no_theory, "graph/x.py", '"""Theory."""\nx = 1'),
     (code_from_data, "graph/x.py", "expression.eval(row)\nfrom . import pickle_free"),
-    (ray_elsewhere, "actors/rpc/transport.py", "import ray"),
-    (ray_elsewhere, "actors/storage/wal.py", "import rayft"),
-    (impure_import, "actors/storage/disk.py", "import os"),
+    (ray_elsewhere, "actors/database/rpc/transport.py", "import ray"),
+    (ray_elsewhere, "actors/database/storage/wal.py", "import rayft"),
+    (impure_import, "actors/database/storage/disk.py", "import os"),
     (impure_import, "graph/x.py", "if TYPE_CHECKING:\n    import threading"),
     (impure_import, "graph/x.py", "from random import Random"),
     (impure_import, "bolt/packstream.py", "import uuid"),

@@ -7,7 +7,7 @@ last, so that no file there takes the place of a module that the server needs.
 import os
 import sys
 
-from rayft.actors.pickled_names import use_released_names
+from rayft.actors.platform.pickled_names import use_released_names
 
 use_released_names()
 sys.path.append(os.getcwd())

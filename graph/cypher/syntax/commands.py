@@ -1,6 +1,6 @@
 """Commands: statements about servers, users, transactions and databases.
 
-The engine does not run them. A gateway does, as ``actors/statements/rules.py`` says.
+The engine does not run them. A gateway does, as ``actors/database/statements/rules.py`` says.
 
 ``str()`` of an action about servers gives the spelling that servers of all releases read.
 """

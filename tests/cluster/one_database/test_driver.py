@@ -11,7 +11,7 @@ import pytest
 from neo4j.exceptions import Neo4jError, TransactionError, TransientError
 from running import SERVERS, Cluster, connect, eventually, values
 
-from rayft.actors.process_memory import machine_bytes
+from rayft.actors.platform.process_memory import machine_bytes
 
 pytestmark = pytest.mark.cluster
 

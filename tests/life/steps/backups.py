@@ -10,17 +10,17 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-from rayft.actors.backup.catalog import backup_heads, log_heads
-from rayft.actors.backup.incremental import IncrementalBackup
-from rayft.actors.backup.leases import Lease
-from rayft.actors.backup.locations import Location, location_of
-from rayft.actors.backup.log_archive import AnswerOfLog, LogArchiver
-from rayft.actors.backup.point_in_time import chains_of
-from rayft.actors.backup.schedule import Schedule
-from rayft.actors.backup.verification import restorable_moments
 from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.storage.backup_file import BackupHead
-from rayft.actors.storage.backup_manifest import Job, Wanted
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.database.storage.backup_manifest import Job, Wanted
+from rayft.actors.tools.backup.catalog import backup_heads, log_heads
+from rayft.actors.tools.backup.incremental import IncrementalBackup
+from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.locations import Location, location_of
+from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.actors.tools.backup.point_in_time import chains_of
+from rayft.actors.tools.backup.schedule import Schedule
+from rayft.actors.tools.backup.verification import restorable_moments
 from tests.life.life import Life, check, require, step
 from tests.life.model import Database, Model
 from tests.life.site import Site

@@ -7,8 +7,8 @@ import re
 import pytest
 from neo4j.exceptions import TransientError
 
-from rayft.actors import limits
-from rayft.actors.server.repair import erasure
+from rayft.actors.base import limits
+from rayft.actors.database.server.repair import erasure
 from tests.life.disks import leave_free
 from tests.life.life import Life, step
 from tests.life.steps.data import create_in, delete_node

@@ -8,9 +8,9 @@ from itertools import islice
 
 import pytest
 
-from rayft.actors.backup.standby import cluster as standby_cluster
-from rayft.actors.backup.standby.cluster import StandbyCluster
-from rayft.actors.backup.standby.database import NotFollowing, Progress
+from rayft.actors.tools.backup.standby import cluster as standby_cluster
+from rayft.actors.tools.backup.standby.cluster import StandbyCluster
+from rayft.actors.tools.backup.standby.database import NotFollowing, Progress
 from tests.life.life import Life, require, step
 from tests.life.model import Graph
 from tests.life.site import Site

@@ -10,7 +10,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
-from rayft.actors.errors import DiskFailure
+from rayft.actors.base.errors import DiskFailure
 
 
 class MemoryFile:

@@ -17,15 +17,18 @@ from typing import Any, TypeVar
 import neo4j
 from little_cluster import LittleCluster, Server
 
-from rayft.actors import formats
-from rayft.actors.auth.authentication_settings import NO_AUTHENTICATION, AuthenticationSettings
-from rayft.actors.gateway.cluster.router import Router
-from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
-from rayft.actors.gateway.security.audit import AuditLog
-from rayft.actors.gateway.security.authentication import Authenticator
-from rayft.actors.rpc.codec import decode_requests
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.replies import Reply
+from rayft.actors.base import formats
+from rayft.actors.database.auth.authentication_settings import (
+    NO_AUTHENTICATION,
+    AuthenticationSettings,
+)
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.security.audit import AuditLog
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.rpc.codec import decode_requests
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.replies import Reply
 
 PUMP_SECONDS = 0.002
 TICK_SECONDS = 0.05

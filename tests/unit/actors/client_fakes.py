@@ -7,9 +7,9 @@ from typing import Any
 
 from router_fakes import Servers
 
-from rayft.actors.gateway.connections.bolt_protocol import BoltProtocol, Services
-from rayft.actors.gateway.security.authentication import Authenticator
-from rayft.actors.rpc.requests import Request
+from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.rpc.requests import Request
 from rayft.bolt.packer import Packer
 from tests.make_request import Autocommit, is_autocommit
 

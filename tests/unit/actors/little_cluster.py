@@ -17,19 +17,19 @@ from typing import Any
 from actor_fakes import MemoryDisk
 from neo4j.time import DateTime
 
-from rayft.actors.addresses import Place
-from rayft.actors.process_memory import ProcessMemory
+from rayft.actors.base.addresses import Place
+from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.rpc.requests import RaftInfo, Request
+from rayft.actors.database.server.administration_server import PeerMet
+from rayft.actors.database.server.assembly import Assembly, Inbox, Surroundings
+from rayft.actors.database.server.event_loop import FromPeer
+from rayft.actors.database.server.info import raft_info, storage_info
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.storage.data_directory import FORMAT_VERSION, Identity
+from rayft.actors.database.storage.neighbour_files import NeighbourFiles
+from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.actors.raft.messages import PeerDown, Tick
 from rayft.actors.raft.ready import Role
-from rayft.actors.rpc.replies import Reply
-from rayft.actors.rpc.requests import RaftInfo, Request
-from rayft.actors.server.administration_server import PeerMet
-from rayft.actors.server.assembly import Assembly, Inbox, Surroundings
-from rayft.actors.server.event_loop import FromPeer
-from rayft.actors.server.info import raft_info, storage_info
-from rayft.actors.server.server_settings import ServerSettings
-from rayft.actors.storage.data_directory import FORMAT_VERSION, Identity
-from rayft.actors.storage.neighbour_files import NeighbourFiles
 from tests.make_request import Autocommit, make_request
 
 GATEWAY = 7

@@ -13,20 +13,20 @@ from typing import Any
 
 from actor_fakes import MemoryDisk
 
-from rayft.actors import formats, limits
-from rayft.actors.execution.engine_factory import NewEngine
-from rayft.actors.execution.executor import Executor
-from rayft.actors.execution.runtime import Runtime, Task
+from rayft.actors.base import formats, limits
+from rayft.actors.database.execution.engine_factory import NewEngine
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin, Request, Run
+from rayft.actors.database.server.dispatch import Dispatcher
+from rayft.actors.database.state_machine.events import Proposal
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
-from rayft.actors.rpc.dialects import DIALECTS
-from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Begin, Request, Run
-from rayft.actors.server.dispatch import Dispatcher
-from rayft.actors.state_machine.events import Proposal
-from rayft.actors.state_machine.replica import Replica
-from rayft.actors.state_machine.state_machine import StateMachine
-from rayft.actors.storage.snapshots import SnapshotStore
 from rayft.bolt.records import decode_messages
 from rayft.graph.engine import Engine
 from tests.make_request import Autocommit, make_request

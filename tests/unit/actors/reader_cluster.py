@@ -12,11 +12,11 @@ from typing import Any
 from little_cluster import GATEWAY, LittleCluster, Server, _Worker
 from neo4j.time import DateTime
 
-from rayft.actors.execution.query_settings import QuerySettings
-from rayft.actors.execution.runtime import Runtime
-from rayft.actors.process_memory import ProcessMemory
-from rayft.actors.readers.reader import Reader
-from rayft.actors.rpc.replies import Reply, Status
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.engine import Engine

@@ -8,19 +8,19 @@ from typing import Any
 
 import pytest
 
-from rayft.actors import formats
-from rayft.actors.gateway.cluster import delivery, request_batcher, router
-from rayft.actors.gateway.cluster.caller import Caller
-from rayft.actors.gateway.cluster.client import CLUSTER, Client
-from rayft.actors.gateway.cluster.router import Router
-from rayft.actors.gateway.commands.execution import execute
-from rayft.actors.gateway.session.events import Execute
-from rayft.actors.rpc.codec import decode_requests
-from rayft.actors.rpc.dialects import DIALECTS
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.rpc.replies import Reply, Status
-from rayft.actors.rpc.requests import Administer, Request, Statement
-from rayft.actors.statements.classification import classify
+from rayft.actors.base import formats
+from rayft.actors.database.gateway.cluster import delivery, request_batcher, router
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.commands.execution import execute
+from rayft.actors.database.gateway.session.events import Execute
+from rayft.actors.database.rpc.codec import decode_requests
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Administer, Request, Statement
+from rayft.actors.database.statements.classification import classify
 from rayft.bolt.packer import Packer
 from rayft.bolt.records import decode_messages, decode_records
 from tests.make_request import Autocommit, make_request

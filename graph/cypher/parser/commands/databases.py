@@ -20,7 +20,7 @@
     BACKUP DATABASE    BACKUP LOG    RESTORE DATABASE BEGIN | PART | END | CANCEL
 
 A change of a database may end with ``WAIT [n [SECONDS]]`` or ``NOWAIT``.
-``actors/statements/restore_statements.py`` has the parameters of BACKUP and RESTORE.
+``actors/database/statements/restore_statements.py`` has the parameters of BACKUP and RESTORE.
 """
 
 from __future__ import annotations

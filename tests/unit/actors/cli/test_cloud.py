@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from ray.autoscaler.node_provider import NodeProvider
 
+from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.cloud import worker_addresses
-from rayft.actors.errors import RayftError
 
 
 class Cloud(NodeProvider):

@@ -11,15 +11,19 @@ import pytest
 from bolt_cluster import BoltCluster
 
 import rayft
-from rayft.actors.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.auth.passwords import hash_password
 from rayft.actors.cli.administration_commands import servers, status
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.cli.export_command import export
 from rayft.actors.cli.shell.command import shell
-from rayft.actors.client import bolt_connection, discovery
-from rayft.actors.client.cluster_address import ADDRESS_VARIABLES, DEFAULT_PORT, ClusterAddress
-from rayft.actors.client.embedded_registry import EMBEDDED_VARIABLE
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.auth.passwords import hash_password
+from rayft.actors.tools.client import bolt_connection, discovery
+from rayft.actors.tools.client.cluster_address import (
+    ADDRESS_VARIABLES,
+    DEFAULT_PORT,
+    ClusterAddress,
+)
+from rayft.actors.tools.client.embedded_registry import EMBEDDED_VARIABLE
 
 NAME, PASSWORD = "ada", "a long password"
 

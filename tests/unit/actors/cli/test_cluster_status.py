@@ -12,7 +12,7 @@ from bolt_cluster import BoltCluster
 
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.cluster_status import status_of
-from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.actors.database.statements.administration import OPEN_NOTE
 
 MEMORY = [[1, "memory_usage", 300 * 2**20], [1, "disk_usage", 2**20], [2, "vertex_count", 5]]
 

@@ -7,7 +7,7 @@ import pytest
 
 import rayft
 from rayft.actors.cli.export_command import export
-from rayft.actors.transfer.row_files import write_rows
+from rayft.actors.tools.transfer.row_files import write_rows
 
 QUERY = """
 MATCH p = (a)<-[r]-(b) RETURN p, a, r, [b] AS list, {x: 0.0 / 0} AS map, '=1' AS text, true, null,

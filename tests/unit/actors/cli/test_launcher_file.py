@@ -9,10 +9,10 @@ from pathlib import Path
 import pytest
 import yaml
 
+from rayft.actors.base.config import Coordination, Member, parse_coordination
 from rayft.actors.cli.host_check import compare_files, schema_problem
 from rayft.actors.cli.hosts import Launch
 from rayft.actors.cli.launcher_file import cluster_yaml, config
-from rayft.actors.config import Coordination, Member, parse_coordination
 
 ROOT = Path(__file__).resolve().parents[4]
 HOSTS = [[n, f"10.0.0.{n}", 7001] for n in (1, 2, 3)]

@@ -14,8 +14,8 @@ import pytest
 
 from rayft.actors.cli import host_check
 from rayft.actors.cli.main import STARTED_ANEW, Shutdown, _patience_with_head, _supervise, main
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan, check, parse
-from rayft.actors.storage.data_directory import DataDirectory
 from tests.cluster.running import free_ports
 
 ROOT = Path(__file__).resolve().parents[4]

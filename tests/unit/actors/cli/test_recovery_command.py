@@ -12,18 +12,18 @@ from typing import Any
 import pytest
 from little_cluster import LittleCluster
 
+from rayft.actors.base.errors import DirectoryRefused, DiskFailure
 from rayft.actors.cli.recovery_command import recover
-from rayft.actors.databases.changes import CreateDatabase, encode_change
-from rayft.actors.errors import DirectoryRefused, DiskFailure
+from rayft.actors.database.databases.changes import CreateDatabase, encode_change
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import ChangeDatabases
+from rayft.actors.database.state_machine import recovery
+from rayft.actors.database.state_machine.divergence import Divergence
+from rayft.actors.database.state_machine.quarantine import open_case
+from rayft.actors.database.state_machine.recovery import Recovery
+from rayft.actors.database.storage.data_directory import DataDirectory, Identity
+from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.raft.membership import MemberRole
-from rayft.actors.rpc.replies import Status
-from rayft.actors.rpc.requests import ChangeDatabases
-from rayft.actors.state_machine import recovery
-from rayft.actors.state_machine.divergence import Divergence
-from rayft.actors.state_machine.quarantine import open_case
-from rayft.actors.state_machine.recovery import Recovery
-from rayft.actors.storage.data_directory import DataDirectory, Identity
-from rayft.actors.storage.disk import FileDisk
 from rayft.graph.storage.digest import digest
 
 SURVIVOR = 2

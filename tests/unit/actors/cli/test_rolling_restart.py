@@ -11,7 +11,7 @@ import pytest
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.command_client import NotNow
 from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
-from rayft.actors.statements.administration import OPEN_NOTE
+from rayft.actors.database.statements.administration import OPEN_NOTE
 from rayft.graph.cypher.syntax.commands import RestartServer
 
 

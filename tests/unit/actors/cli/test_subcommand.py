@@ -12,7 +12,7 @@ from bolt_cluster import BoltCluster
 
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.subcommand import run_subcommand
-from rayft.actors.gateway.commands import servers
+from rayft.actors.database.gateway.commands import servers
 from rayft.graph.errors import CypherSyntaxError
 
 PROGRAM = """

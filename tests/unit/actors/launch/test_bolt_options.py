@@ -9,9 +9,9 @@ import pytest
 import trustme
 from cryptography.hazmat.primitives import serialization
 
-from rayft.actors import limits
-from rayft.actors.config import ConfigurationError
-from rayft.actors.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.base import limits
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
 from rayft.actors.launch import bolt_options
 from rayft.actors.launch.options import parse, plan_launch
 

@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 from ray.exceptions import RayError
 
+from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.launch import discovery
 from rayft.actors.launch.channel_ports import PeerPorts
 from rayft.actors.launch.discovery import Discovery
-from rayft.actors.rpc.introduction import Introduction
 
 
 class Actor:

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.config import SEED_RAFT, ConfigurationError, local_coordination
-from rayft.actors.execution.query_settings import QuerySettings
+from rayft.actors.base.config import SEED_RAFT, ConfigurationError, local_coordination
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan, check, parse, plan_launch
-from rayft.actors.storage.data_directory import DataDirectory
 
 ROOT = Path(__file__).parents[4]
 SEED_RAFT_TEXT = (ROOT / "raft.json").read_text()

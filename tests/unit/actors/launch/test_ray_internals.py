@@ -13,8 +13,8 @@ from pkgutil import resolve_name
 import pytest
 import ray
 
+from rayft.actors.database.rpc.bridge import bridge_secret
 from rayft.actors.launch import lean_ray, quiet_agent, ray_node
-from rayft.actors.rpc.bridge import bridge_secret
 
 RAY = Path(ray.__file__).parent
 SOURCES = {

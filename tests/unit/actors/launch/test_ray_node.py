@@ -14,7 +14,7 @@ import pytest
 import ray
 from packaging.requirements import Requirement
 
-from rayft.actors.config import Member
+from rayft.actors.base.config import Member
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.ray_node import RayNode
 

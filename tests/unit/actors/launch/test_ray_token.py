@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.errors import RayftError
+from rayft.actors.base.errors import RayftError
 from rayft.actors.launch import ray_token
 from rayft.actors.launch.ray_token import choose_token, keep_token, put_token_back
 

@@ -12,10 +12,10 @@ import pytest
 from actor_fakes import MemoryDisk
 from little_cluster import Ended, LittleCluster, Server
 
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
-from rayft.actors.rpc.replies import Status
-from rayft.actors.storage.wal import WriteAheadLog
 from rayft.graph.storage.digest import digest
 
 MARK = SnapshotMark(5, 3)

@@ -9,11 +9,11 @@ import pytest
 import ray
 from ray.exceptions import GetTimeoutError
 
-from rayft.actors.errors import RayftError
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import parse, plan_launch
 from rayft.actors.launch.supervisor import Supervisor, _Child
-from rayft.actors.rpc.introduction import Introduction
-from rayft.actors.storage.data_directory import DataDirectory
 
 ROOT = Path(__file__).parents[4]
 

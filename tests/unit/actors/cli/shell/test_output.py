@@ -9,7 +9,7 @@ import pytest
 
 from rayft.actors.cli.shell.completion import Schema, suggestions
 from rayft.actors.cli.shell.output import json_lines, plain_lines, table_lines
-from rayft.actors.transfer.tables.spreadsheets import csv_lines
+from rayft.actors.tools.transfer.tables.spreadsheets import csv_lines
 
 COLUMNS = ("name", "x")
 ROWS = [["Ada, 你好", None], ["=1+1", -5], ['a "b"', [1, True]]]

@@ -1,0 +1,1 @@
+"""What all other folders share: configuration, limits, errors, formats, logs."""

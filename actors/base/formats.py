@@ -1,0 +1,203 @@
+"""Versions side by side: what the servers of a cluster can all read.
+
+A *format* is a number that stands for everything that servers write for one another: messages, log
+entries, snapshots. Each server announces the newest one that it reads (``Introduction.format``, and
+every message since format 2). So
+
+* a message is sealed in the newest form that its receiver reads (``envelope.py``);
+* the log is read by all members, so its format is a matter of all: it stands in the replicated
+  state, and the leader raises it by an entry (``log_commands.FormatRaised``) once every member has
+  announced a newer one. It never falls. A new cluster begins in the format of its first leader;
+* everything is written in the oldest form that can say it. What only a newer one can say, a new
+  kind of log entry for instance, is refused until the format is raised (``require``), so a snapshot
+  and a log that have nothing new in them can be read by the version before, and one can go back.
+
+A server that cannot read the format in force is told so by the others, and ends with that advice.
+
+=======  ===========================================================================================
+format
+=======  ===========================================================================================
+1        envelope 2, log entries of kinds 1 to 9, snapshots up to format 3
+2        envelope 3, whose head may grow; kinds of log entries from 10 on; snapshots of format 4;
+         VECTOR and UUID values
+3        element ids name the database (``Root.database``); snapshots of format 5; the file of
+         the log says how far it is committed (``storage/wal.py``); vector and full-text indexes;
+         log entries say when they were proposed, and how far the log is archived;
+         rows by columns (``bolt/columns.py``); leases for reads; witnesses; a change log;
+         serializable transactions; a default language
+4        users' functions that require a right; addresses and nested metadata in the change log;
+         typed requests between gateways and servers (``rpc/codec.py``); reports of memory;
+         vouching; several databases; staged write sets
+5        what the constants below name
+=======  ===========================================================================================
+
+What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
+only ever appended, with defaults (``appendable``), under a name that does not change when the class
+moves to another module (``pickled_names.py``).
+
+To add something to what servers say: give it a new kind, or append it where old readers skip it;
+enter the kind in ``log_commands.FIRST_FORMATS``; raise ``NEWEST`` if a version with the present one
+has been released. ``tests/unit/actors/database/rpc/test_formats.py`` holds messages, entries and
+files of each format as they were written then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import MISSING, fields
+from functools import cache
+from typing import Any, TypeVar
+
+from rayft.graph.errors import GraphError
+
+__all__ = [
+    "BACKUP_MANIFESTS",
+    "CHANGE_LOG",
+    "CHANGE_METADATA",
+    "CHECKPOINTS",
+    "COLUMNS",
+    "COMMITTED_RECORDS",
+    "COMPACT_ROOTS",
+    "DATABASES",
+    "DEFAULT_LANGUAGE",
+    "ELEMENT_IDS",
+    "IDENTITIES",
+    "MEMORY_REPORTS",
+    "MERGE_CONFLICTS",
+    "NEWEST",
+    "OLDEST",
+    "PROJECTIONS",
+    "READ_LEASES",
+    "REPAIR",
+    "RESTRICTED_FUNCTIONS",
+    "ROLES",
+    "SEARCHED_INDEXES",
+    "SERIALIZABLE_TRANSACTIONS",
+    "STAGED_WRITES",
+    "STANDBY_REPORTS",
+    "TIMED_ENTRIES",
+    "TYPED_MESSAGES",
+    "VOUCHING",
+    "WITNESSES",
+    "appendable",
+    "installed_version",
+    "outdated_text",
+    "require",
+]
+
+_Class = TypeVar("_Class", bound=type)
+
+OLDEST = 1
+NEWEST = 5
+# From here on element ids have the long form: before, a server may run that does not read it.
+ELEMENT_IDS = 3
+# From here on a log's file holds records that say how far it is committed: a version before refuses
+# to open such a file, and refuses this format anyway.
+COMMITTED_RECORDS = 3
+
+# From here on a server can write rows by columns.
+COLUMNS = 3
+
+# From here on servers understand a leader that asks for a lease (``raft/lease.py``).
+READ_LEASES = 3
+
+# From here on the membership may have a witness (``raft/membership.py``).
+WITNESSES = 3
+
+# From here on the log and snapshots may hold vector and full-text indexes.
+SEARCHED_INDEXES = 3
+# From here on log entries have a time, and the log can be archived.
+TIMED_ENTRIES = 3
+# From here on write sets may say what was there before, and snapshots may hold a change log.
+CHANGE_LOG = 3
+# From here on a server knows ``Begin.serializable``; one before would overlook it.
+SERIALIZABLE_TRANSACTIONS = 3
+# From here on the log and snapshots may say which version of Cypher is the default.
+DEFAULT_LANGUAGE = 3
+# From here on a user's function may require a right.
+RESTRICTED_FUNCTIONS = 4
+# From here on a change has its connection's addresses, and maps and lists in its metadata.
+CHANGE_METADATA = 4
+
+# From here on a server reads typed requests, and a gateway hears which members are silent.
+TYPED_MESSAGES = 4
+# From here on a leader understands what servers report of their memory.
+MEMORY_REPORTS = 4
+# From here on a server understands a gateway that vouches for another one (``raft/stalls.py``).
+VOUCHING = 4
+# From here on there are users' own roles, home databases, impersonation and logins with tokens.
+ROLES = 4
+# From here on the log and snapshots may hold several databases.
+DATABASES = 4
+# From here on write sets and snapshots may hold projections (``graph/storage/projections/``).
+PROJECTIONS = 4
+# From here on a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
+CHECKPOINTS = 4
+# From here on a large write set may come in parts between other entries (``staging.py``).
+STAGED_WRITES = 4
+
+# From here on servers lend each other blocks and erase deleted data (``server/repair/``), and a
+# checkpoint may list suspended databases.
+REPAIR = 5
+# From here on users have ids, roles keep their former names, homes follow their databases, and a
+# change names the user who has impersonated another (``auth/identities.py``).
+IDENTITIES = 5
+# From here on a leader describes the conflicts of a merge in full, and can let one side win.
+MERGE_CONFLICTS = 5
+# From here on a backup has a manifest, and users and branches can be saved and restored.
+BACKUP_MANIFESTS = 5
+# From here on the log and snapshots may say how far a standby is behind.
+STANDBY_REPORTS = 5
+# From here on graphs are stored in version 3 (``graph/storage/DESIGN.md``).
+COMPACT_ROOTS = 5
+
+
+def require(needed: int, in_force: int, what: str) -> None:
+    """Refuse, with an error that drivers retry, what not all servers can read yet."""
+    if in_force < needed:
+        raise GraphError(
+            f"{what} cannot be written yet: a server of this cluster runs an older version, or has "
+            "not been seen since the upgrade. SHOW SERVERS shows the versions. Nothing was done.",
+            code="Neo.TransientError.General.DatabaseUnavailable",
+        )
+
+
+def outdated_text(newest: int, in_force: int) -> str:
+    """What is wrong with a server that reads formats up to ``newest``, and what to do."""
+    return (
+        f"reads formats up to {newest}, and this cluster's log has format {in_force}: install the "
+        "version of rayft that the other servers run, and start it again; its data is kept"
+    )
+
+
+def appendable(cls: _Class) -> _Class:
+    """Let a frozen dataclass with slots read what other versions have pickled.
+
+    A newer one's additional fields are left out; those that an older one lacks have their defaults.
+    This is a decorator because before Python 3.11.4, ``dataclass`` replaces a ``__setstate__`` that
+    the body of the class defines.
+    """
+    cls.__setstate__ = _set_fields  # type: ignore[attr-defined]
+    return cls
+
+
+def _set_fields(self: Any, state: Sequence[Any]) -> None:
+    for number, entry in enumerate(fields(self)):
+        if number < len(state):
+            value = state[number]
+        elif entry.default_factory is not MISSING:
+            value = entry.default_factory()
+        else:
+            value = entry.default
+        object.__setattr__(self, entry.name, value)
+
+
+@cache
+def installed_version() -> str:
+    """The version of rayft at this process's first call; a later install is ignored."""
+    from importlib import metadata  # costs more than most of what imports this module
+
+    try:
+        return metadata.version("rayft")
+    except metadata.PackageNotFoundError:
+        return "(not installed)"

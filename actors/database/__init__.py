@@ -1,0 +1,1 @@
+"""The database itself: servers, gateways, and the state that they replicate."""

@@ -1,0 +1,60 @@
+"""The operator's settings for authentication: the first administrator, and an issuer of tokens."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+from urllib.parse import urlsplit
+
+from rayft.actors.base.config import is_loopback
+from rayft.actors.base.formats import appendable
+
+__all__ = ["NO_AUTHENTICATION", "AuthenticationSettings", "OidcSettings", "url_problem"]
+
+
+@dataclass(frozen=True, slots=True)
+class OidcSettings:
+    """Whose tokens clients may log on with, and how their claims become a user."""
+
+    issuer: str
+    audience: Sequence[str]  # a token must be for one of these
+    jwks_uri: str = ""  # of the keys; empty means that discovery gives it
+    discovery_uri: str = ""  # empty means the usual place below the issuer
+    username_claim: str = "sub"
+    groups_claim: str = "groups"
+    # The roles of each group. If this is empty, each group means the role of the same name.
+    group_to_role: Mapping[str, Sequence[str]] = field(default_factory=dict)
+
+    @property
+    def discovery_url(self) -> str:
+        return self.discovery_uri or f"{self.issuer.rstrip('/')}/.well-known/openid-configuration"
+
+
+def url_problem(url: str) -> str:
+    """Why an issuer's keys may not be fetched from a URL; empty if they may."""
+    try:
+        parts = urlsplit(url)
+        is_url = bool(parts.hostname) and parts.port != 0 and url.startswith(("https:", "http:"))
+    except ValueError:
+        is_url = False
+    if not is_url or not url.isascii() or " " in url:
+        return "this is not an https URL"
+    if parts.scheme == "http" and not is_loopback(parts.hostname or ""):
+        return "without https, anybody on the network could exchange the keys"
+    return ""
+
+
+@appendable
+@dataclass(frozen=True, slots=True)
+class AuthenticationSettings:
+    """Whether clients must log in, and the first administrator; alike on all servers."""
+
+    enabled: bool = False
+    # (name, hashed password) of the administrator that a cluster without users is given.
+    administrator: tuple[str, str] | None = field(default=None, repr=False)
+    # The fields of ``OidcSettings``. Earlier releases could not unpickle that class.
+    oidc: Mapping[str, Any] | None = None
+
+
+NO_AUTHENTICATION = AuthenticationSettings()

@@ -1,0 +1,185 @@
+"""What a set of roles allows: the sum of their privileges, in which a denial wins.
+
+``Permissions`` belongs to one state of the roles, and works out each answer once. Any thread may
+use it; two threads may work out the same answer, which does no harm.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Hashable, Iterable, Sequence
+from fnmatch import translate
+from functools import cached_property, lru_cache
+from typing import Final
+
+from rayft.actors.database.auth.roles import (
+    EVERY_DATABASE,
+    HOME_DATABASE,
+    OWNER,
+    RESTRICTED_OWNER,
+    Privilege,
+    Role,
+)
+from rayft.graph import privileges as graph
+from rayft.graph.cypher.syntax.privileges import (
+    DEFINITIONS,
+    NODE,
+    PrivilegeAction,
+    Qualifier,
+    Scope,
+    included_in,
+)
+
+__all__ = ["Allowed", "Permissions"]
+
+_P: Final = PrivilegeAction
+_EXECUTE: Final = (_P.EXECUTE_PROCEDURE, _P.EXECUTE_FUNCTION)
+_NO_NAMES: Final[frozenset[str]] = frozenset()
+
+
+class Allowed:
+    """What a user may do in one database, and on the DBMS."""
+
+    def __init__(self, privileges: Iterable[Privilege], *, is_branch: bool = False) -> None:
+        self._is_branch = is_branch
+        self.privileges = frozenset(privileges)
+        # The guard notes here what it has allowed, so that it need not check that again.
+        self.passed: set[Hashable] = set()
+        self._granted: dict[PrivilegeAction, set[str]] = {}
+        self._denied: dict[PrivilegeAction, set[str]] = {}
+        for privilege in self.privileges:
+            names = self._denied if privilege.denied else self._granted
+            for action in included_in(privilege.action):
+                names.setdefault(action, set()).add(privilege.name)
+
+    def allows(self, action: PrivilegeAction, name: str = "") -> bool:
+        """Whether an action on a database or the DBMS is allowed.
+
+        ``name`` is the user, procedure or function that it is about; empty stands for all of them.
+        """
+        granted = self._granted.get(action, _NO_NAMES)
+        denied = self._denied.get(action, _NO_NAMES)
+        if not name:
+            return "" in granted and not denied
+        return _covers(action, granted, name) and not _covers(action, denied, name)
+
+    def denies(self, action: PrivilegeAction, name: str = "") -> bool:
+        """Whether there is a denial of an action, as opposed to no grant."""
+        denied = self._denied.get(action, _NO_NAMES)
+        return _covers(action, denied, name) if name else bool(denied)
+
+    def is_narrower_than(self, other: Allowed) -> bool:
+        """Whether these privileges lack a grant of the other ones, or have a further denial."""
+        lost = any(not each.denied for each in other.privileges - self.privileges)
+        return lost or any(each.denied for each in self.privileges - other.privileges)
+
+    @cached_property
+    def restrictions(self) -> graph.Restrictions | None:
+        """What the user may see and change in the graph; None for everything."""
+        on_graph = (p for p in self.privileges if DEFINITIONS[p.action].scope is Scope.GRAPH)
+        return graph.restrictions_of(
+            (each for p in on_graph for each in _in_graph(p)),
+            new_labels=self.allows(_P.CREATE_LABEL),
+            new_types=self.allows(_P.CREATE_TYPE),
+            new_keys=self.allows(_P.CREATE_KEY),
+            sets_hidden=not self._is_branch,
+        )
+
+    @cached_property
+    def in_branch(self) -> Allowed:
+        """What the user may do in somebody else's branch of this database."""
+        return self if self.sees_all else Allowed(self.privileges, is_branch=True)
+
+    @cached_property
+    def in_own_branch(self) -> Allowed:
+        """What the user may do in an own branch of this database. Denials hold there, too."""
+        if not self.allows(_P.BRANCH):
+            return self.in_branch
+        added = OWNER if self.sees_all else RESTRICTED_OWNER
+        return Allowed((*self.privileges, *added.privileges), is_branch=True)
+
+    @property
+    def sees_all(self) -> bool:
+        """Whether nothing in the graph is hidden from the user."""
+        return self.restrictions is None or not self.restrictions.hides
+
+    @property
+    def may_write(self) -> bool:
+        """Whether there is a change of the graph that the user may make."""
+        return self.restrictions is None or self.restrictions.may_write
+
+
+class Permissions:
+    """What the holder of some roles may do. With ``home_dropped``, no grant ON HOME counts."""
+
+    def __init__(self, roles: Sequence[Role], home_dropped: bool = False) -> None:
+        self._home_dropped = home_dropped
+        self._roles = roles
+        self._places = {place for role in roles for place in role.by_database}
+        self._allowed: dict[tuple[int, bool], Allowed] = {}
+        self.has_home_privileges = HOME_DATABASE in self._places
+        # What holds on the DBMS, and in each database that no privilege names.
+        self.general = self._sum((EVERY_DATABASE,))
+
+    def in_database(self, number: int, is_home: bool) -> Allowed:
+        """What is allowed in a database, which may be the user's home database."""
+        is_named, is_home = number in self._places, is_home and self.has_home_privileges
+        if not (is_named or is_home):
+            return self.general
+        key = (number if is_named else EVERY_DATABASE, is_home)
+        found = self._allowed.get(key)
+        if found is None:
+            places = {EVERY_DATABASE, key[0], HOME_DATABASE if is_home else EVERY_DATABASE}
+            found = self._allowed[key] = self._sum(places)
+        return found
+
+    def everywhere(self) -> list[Allowed]:
+        """What is allowed in each database, whichever is the home database."""
+        homes = (False, True)
+        return [self.in_database(place, is_home) for place in self._places for is_home in homes]
+
+    @cached_property
+    def is_empty(self) -> bool:
+        """Whether nothing is granted but EXECUTE, which is of no use by itself."""
+        held = (privilege for role in self._roles for privilege in role.privileges)
+        return all(privilege.denied or privilege.action in _EXECUTE for privilege in held)
+
+    @cached_property
+    def is_administrator(self) -> bool:
+        """Whether the holder may manage users, roles and privileges, and so can mend anything."""
+        managed = (_P.ALL_DBMS, _P.USER_MANAGEMENT, _P.ROLE_MANAGEMENT, _P.PRIVILEGE_MANAGEMENT)
+        needed = {managed[0]}.union(*map(included_in, managed[1:]))
+        return all(map(self.general.allows, needed))
+
+    def _sum(self, places: Collection[int]) -> Allowed:
+        lists = (role.by_database.get(place, ()) for role in self._roles for place in places)
+        held = (privilege for each in lists for privilege in each)
+        if self._home_dropped:
+            return Allowed(each for each in held if each.denied or each.database != HOME_DATABASE)
+        return Allowed(held)
+
+
+def _covers(action: PrivilegeAction, names: Collection[str], name: str) -> bool:
+    if "" in names or name in names:
+        return True
+    return action in _EXECUTE and any(_pattern(each).match(name) for each in names)
+
+
+@lru_cache(maxsize=1_024)
+def _pattern(text: str) -> re.Pattern[str]:
+    """Compile a name in which ``*`` stands for any characters, and ``?`` for one."""
+    return re.compile(translate(text.replace("[", "[[]")), re.IGNORECASE)
+
+
+def _in_graph(privilege: Privilege) -> frozenset[graph.Privilege]:
+    """Convert a privilege on a graph to those that the engine enforces."""
+    definition = DEFINITIONS[privilege.action]
+    names = (privilege.name,) if privilege.name else None
+    of_nodes, has_key = privilege.element == NODE, definition.qualifier is Qualifier.KEYS
+    return graph.privileges(
+        "ALL" if privilege.action is _P.ALL_GRAPH else definition.words,
+        labels=names if of_nodes else (),
+        types=() if of_nodes else names,
+        keys=(privilege.key,) if has_key and privilege.key else None,
+        denied=privilege.denied,
+    )

@@ -1,0 +1,310 @@
+"""The leader's decision on the users, roles and denials of a backup (``saved_access.py``).
+
+A restore only adds. Before a graph arrives, its database gets the denials that held for it in the
+backup, and those that its original has in this cluster now. They go to the roles and users that
+exist here. Roles, grants and users come only on request, after all graphs.
+
+A login is the index of the log entry that sets a password, so one change creates one user at most.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+
+from msgspec import Struct, structs
+
+from rayft.actors.database.auth.permissions import Allowed, Permissions
+from rayft.actors.database.auth.role_changes import ROLES_MAX, refused
+from rayft.actors.database.auth.roles import (
+    BUILT_IN,
+    EVERY_DATABASE,
+    FIRST_ROLES,
+    HOME_DATABASE,
+    PUBLIC,
+    Privilege,
+    Role,
+    RoleChange,
+)
+from rayft.actors.database.auth.saved_access import decode_access, denials_of
+from rayft.actors.database.auth.user_changes import ROLES_BYTES_MAX
+from rayft.actors.database.auth.users import USERS_MAX, User, UserChange, Users, name_problem
+from rayft.actors.database.databases.directory import (
+    DEFAULT_DATABASE,
+    DatabaseRecord,
+    Directory,
+    not_found,
+)
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+
+__all__ = ["AccessReport", "AccessRequest", "decide_access", "readers_of"]
+
+_Pair = tuple[DatabaseRecord, DatabaseRecord]  # a database of the backup, and one of this cluster
+
+
+class AccessRequest(Struct, frozen=True):
+    """The parameter of RESTORE DATABASE ACCESS."""
+
+    cluster_id: str  # of the cluster that made the backup
+    saved: str  # from ``encode_access``; empty for a backup without a manifest
+    # Of the backup, with their names here. One without a name may have been restored earlier.
+    databases: tuple[tuple[DatabaseRecord, str], ...]
+    with_users: bool = False
+
+
+class AccessReport(Struct):
+    """The result of RESTORE DATABASE ACCESS: names of roles and users."""
+
+    denied: list[str] = []  # who has got denials
+    absent: list[str] = []  # who had denials, and does not exist here
+    readers: list[str] | None = None  # if denials may be lost, and the client may know
+    kept: list[str] = []  # users who exist here, and keep their passwords
+    withheld: dict[str, list[str]] = {}  # what those had in the backup, and do not get
+    refused: list[str] = []  # users whose names belong to others by now
+    waiting: list[str] = []  # users who are yet to be created, each by a request of its own
+
+
+def decide_access(
+    request: AccessRequest, users: Users, directory: Directory, cluster_id: str
+) -> tuple[UserChange | None, AccessReport]:
+    """The change for a request, or None if nothing changes. Raises ``GraphError``."""
+    try:
+        saved = decode_access(request.saved) if request.saved else Users()
+    except ValueError as error:
+        raise refused(f"The backup's users and roles cannot be read: {error}") from None
+    pairs = []
+    for record, name in request.databases:
+        target = directory.named(name or record.name)
+        if target is not None and not target.is_branch and (name or target.uuid == record.uuid):
+            pairs.append((record, target))
+        elif name:
+            raise not_found(name)
+    merge = _Merge(users, is_same_cluster=request.cluster_id == cluster_id)
+    if request.with_users:
+        merge.add_users(saved, {record.number: target.number for record, target in pairs})
+        for record, target in (*pairs, *_copies(request, pairs, directory)):
+            if record.names != target.names:
+                merge.add_denials(saved, record, target)
+    else:
+        for record, target in pairs:
+            merge.add_denials(saved, record, target)
+            for original in merge.originals(record, target, directory):
+                merge.add_denials(users, original, target)
+    change = merge.change()
+    if change == UserChange():
+        return None, merge.report
+    _check(users, users.changed(change, 0))
+    return change, merge.report
+
+
+def _copies(
+    request: AccessRequest, pairs: Sequence[_Pair], directory: Directory
+) -> Iterator[_Pair]:
+    """The other databases with a backup's graphs, which may have come before the roles."""
+    by_uuid: dict[str, list[DatabaseRecord]] = {}
+    for record, _ in request.databases:
+        by_uuid.setdefault(record.uuid, []).append(record)
+    targets = {target.number for _, target in pairs}
+    for one in directory:
+        if one.number not in targets and not one.is_branch:
+            yield from ((record, one) for record in by_uuid.get(one.uuid, ()))
+
+
+class _Merge:
+    """Collects what a backup adds to the users and roles of a cluster."""
+
+    def __init__(self, present: Users, *, is_same_cluster: bool) -> None:
+        self.report = AccessReport()
+        self._present = present
+        self._is_same_cluster = is_same_cluster
+        self._by_identity = {user.identity: user for user in present}
+        self._renamed: dict[str, list[str]] = {}
+        for name, role in present.roles.items():
+            for former in role.former_names:
+                self._renamed.setdefault(former, []).append(name)
+        self._roles: dict[str, RoleChange] = {}
+        self._users: dict[str, User] = {}
+        self._retired: tuple[str, ...] = ()
+
+    def change(self) -> UserChange:
+        users = tuple(one for one in self._users.values() if one != self._present.named(one.name))
+        return UserChange(users, roles=tuple(self._roles.values()), retired=self._retired)
+
+    # ----------------------------------------------------------------- denials
+
+    def originals(
+        self, record: DatabaseRecord, target: DatabaseRecord, directory: Directory
+    ) -> list[DatabaseRecord]:
+        """The other databases of this cluster that a backup's graph may have come from."""
+        numbered = directory.numbered(record.number) or record  # a dropped one leaves privileges
+        if self._is_same_cluster and numbered.created_ms == record.created_ms:
+            found = [numbered]
+        else:
+            copies = [one for one in directory if one.uuid == record.uuid and not one.is_branch]
+            found = [one for one in copies if one.name == record.name] or copies
+        return [one for one in found if one.number != target.number]
+
+    def add_denials(self, source: Users, record: DatabaseRecord, target: DatabaseRecord) -> None:
+        """Let the denials that ``source`` has for the database ``record`` hold for ``target``."""
+        homes = set(record.names) - set(target.names)  # whose denials ON HOME miss the target
+        left_home = {role for one in source if one.home in homes for role in (PUBLIC, *one.roles)}
+        for name, role in source.roles.items():
+            places = [record.number, EVERY_DATABASE]
+            if name in left_home or DEFAULT_DATABASE in homes:
+                places.append(HOME_DATABASE)
+            if denials := denials_of(role, places):
+                holders = [name] if source is self._present else self._roles_called(name)
+                self.report.absent += [] if holders else [name]
+                for holder in holders:
+                    held = self._present.roles.get(holder, Role()).privileges
+                    if self._give(holder, _moved(denials, held, target)):
+                        self.report.denied.append(holder)
+        for user in (one for one in source if one.privileges):
+            if denials := denials_of(Role(user.privileges), (record.number, EVERY_DATABASE)):
+                if (own := self._user_for(user)) is None:
+                    self.report.absent.append(user.name)
+                elif self._extend(own, (), _moved(denials, own.privileges, target)):
+                    self.report.denied.append(own.name)
+
+    def _roles_called(self, name: str) -> list[str]:
+        """The roles here that have a name, or had it."""
+        exists = name in self._present.roles or name in self._roles
+        return [name] * exists + self._renamed.get(name, [])
+
+    def _user_for(self, saved: User) -> User | None:
+        """The user here who is a user of the backup. Only another cluster goes by the name."""
+        namesake = None if self._is_same_cluster else self._present.named(saved.name)
+        found = self._by_identity.get(saved.identity) or namesake
+        return found and self._users.get(found.name, found)
+
+    def _give(self, name: str, privileges: Iterable[Privilege]) -> bool:
+        """Add privileges to a role, and return whether it lacked any."""
+        change, held = (
+            self._roles.get(name, RoleChange(name)),
+            self._present.roles.get(name, Role()),
+        )
+        lacking = (one for one in privileges if one not in held.privileges)
+        added = tuple(dict.fromkeys((*change.added, *lacking)))
+        if name in BUILT_IN or added == change.added:
+            return False
+        self._roles[name] = structs.replace(change, added=added)
+        return True
+
+    def _extend(self, user: User, roles: Iterable[str], privileges: Iterable[Privilege]) -> bool:
+        """Add roles and privileges to a user, and return whether the user lacked any."""
+        self._users[user.name] = replace(
+            user,
+            roles=tuple(sorted({*user.roles, *roles})),
+            privileges=tuple(dict.fromkeys((*user.privileges, *privileges))),
+        )
+        return self._users[user.name] != user
+
+    # ----------------------------------------------------------------- users and roles
+
+    def add_users(self, saved: Users, numbers: Mapping[int, int]) -> None:
+        """Add all roles and their privileges, and the first user who is missing."""
+        self._add_roles(saved, numbers)
+        self._retired = tuple(sorted(set(saved.retired) - set(self._present.retired)))
+        has_created = False
+        for user in saved:
+            roles = [name for role in user.roles for name in self._roles_called(role)[:1]]
+            privileges = list(_renumbered(user.privileges, numbers))
+            own = self._user_for(user)
+            if own is not None:
+                self.report.kept.append(own.name)
+                if not (self._is_same_cluster or (user.id and own.id == user.id)):
+                    self._restrict_namesake(own, roles, privileges)
+                    continue
+                # A role that was revoked since stays revoked.
+                roles = [name for name in roles if name not in self._present.roles]
+            elif self._present.named(user.name):
+                self.report.refused.append(user.name)
+            elif has_created:
+                self.report.waiting.append(user.name)
+            else:
+                own, has_created = replace(user, login=0, roles=(), privileges=()), True
+                self._by_identity[own.identity] = own
+            if own is not None:
+                self._extend(own, roles, privileges)
+
+    def _restrict_namesake(self, user: User, roles: list[str], privileges: list[Privilege]) -> None:
+        """Add only what denies, because a user of the same name may be another person."""
+        withheld = [
+            name for name in roles if name not in user.roles and not self._only_denies(name)
+        ]
+        self._extend(user, set(roles) - set(withheld), (one for one in privileges if one.denied))
+        if any(not one.denied and one not in user.privileges for one in privileges):
+            withheld.append("the user's own grants")
+        if withheld:
+            self.report.withheld[user.name] = withheld
+
+    def _only_denies(self, name: str) -> bool:
+        """Whether a role has denials and no grants, with those that the backup adds."""
+        held = self._present.roles.get(name, Role()).privileges
+        added = self._roles.get(name, RoleChange(name)).added
+        return {one.denied for one in (*held, *added)} == {True}
+
+    def _add_roles(self, saved: Users, numbers: Mapping[int, int]) -> None:
+        for name, role in saved.roles.items():
+            if role is FIRST_ROLES.get(name):
+                continue
+            if problem := name_problem(name, "role"):
+                raise refused(f"The backup is damaged: {problem}")
+            if not self._roles_called(name):
+                self._roles[name] = RoleChange(name, former_names=tuple(role.former_names))
+            elif name == PUBLIC:  # what a new cluster grants to all may have been revoked
+                first, held = FIRST_ROLES[name].privileges, self._present.roles[name].privileges
+                if revoked := tuple(p for p in first if p in held and p not in role.privileges):
+                    self._roles[name] = RoleChange(name, removed=revoked)
+            self._give(self._roles_called(name)[0], _renumbered(role.privileges, numbers))
+
+
+def _moved(
+    denials: Iterable[Privilege], held: Iterable[Privilege], target: DatabaseRecord
+) -> Iterator[Privilege]:
+    """Denials for another database, without those that their holder has on all databases."""
+    for denial in denials:
+        if structs.replace(denial, database=EVERY_DATABASE) not in held:
+            yield structs.replace(denial, database=target.number)
+
+
+def _renumbered(privileges: Iterable[Privilege], numbers: Mapping[int, int]) -> Iterator[Privilege]:
+    """Privileges with this cluster's numbers, without those on databases that it lacks."""
+    for one in privileges:
+        if one.database < 0 or one.database in numbers:
+            yield structs.replace(one, database=numbers.get(one.database, one.database))
+
+
+def _check(before: Users, after: Users) -> None:
+    too_large = after.roles_bytes > max(ROLES_BYTES_MAX, before.roles_bytes)
+    if too_large or len(after) > USERS_MAX or len(after.roles) > ROLES_MAX:
+        raise refused(
+            "With those of the backup, this cluster would have too many users, roles or "
+            "privileges. Drop those that are not needed"
+        )
+    if before.has_administrator and not after.has_administrator:
+        raise refused(
+            "With the backup's denials, the cluster would have no administrator left. Create one "
+            "whose name the backup does not have"
+        )
+
+
+def readers_of(users: Users, database: DatabaseRecord) -> list[str]:
+    """The users who can read a database, and then the cluster's own roles that allow it."""
+    holders = [
+        (user.name, users.permissions(user), user.home or DEFAULT_DATABASE) for user in users.all()
+    ]
+    for name in sorted(users.roles.keys() - BUILT_IN.keys()):
+        permissions = Permissions([users.roles[PUBLIC], users.roles[name]])
+        holders.append((f"the role {name}", permissions, DEFAULT_DATABASE))
+    found = []
+    for name, permissions, home in holders:
+        if _reads(allowed := permissions.in_database(database.number, home in database.names)):
+            found.append(name if allowed.sees_all else f"{name} (in part)")
+    return found
+
+
+def _reads(allowed: Allowed) -> bool:
+    finding = (PrivilegeAction.TRAVERSE, PrivilegeAction.MATCH, PrivilegeAction.ALL_GRAPH)
+    finds = any(one.action in finding and not one.denied for one in allowed.privileges)
+    return finds and allowed.allows(PrivilegeAction.ACCESS)

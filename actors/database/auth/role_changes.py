@@ -1,0 +1,281 @@
+"""Requests to change roles and privileges, and the leader's decision on each.
+
+``user_changes.decide`` calls the functions in ``DECIDERS``, and checks what must hold afterwards.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from dataclasses import dataclass, replace
+from itertools import product
+from math import prod
+from typing import Any, Final, TypeAlias
+
+from rayft.actors.database.auth.roles import (
+    BUILT_IN,
+    EVERY_DATABASE,
+    HOME_DATABASE,
+    PUBLIC,
+    Privilege,
+    Role,
+    RoleChange,
+)
+from rayft.actors.database.auth.users import User, UserChange, Users, name_problem
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, Directory
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, Qualifier
+from rayft.graph.errors import GraphError
+
+__all__ = [
+    "DECIDERS",
+    "ROLES_MAX",
+    "ChangePrivileges",
+    "CreateRole",
+    "DropRole",
+    "RenameRole",
+    "RoleRequest",
+    "refused",
+    "role_named",
+    "without_dropped_databases",
+]
+
+ROLES_MAX: Final = 20_000  # two for each tenant, where each has a database
+# The privileges that one statement may give or take, for all its roles together.
+AT_ONCE_MAX: Final = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class CreateRole:
+    name: str
+    original: str | None = None  # AS COPY OF
+    replaces: bool = False
+    if_absent: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RenameRole:
+    name: str
+    new_name: str
+    if_there: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropRole:
+    name: str
+    if_there: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ChangePrivileges:
+    """A GRANT, DENY or REVOKE: ``commands.ChangePrivileges`` with its parameters resolved."""
+
+    verb: str
+    action: str
+    grantees: tuple[str, ...]
+    databases: tuple[str, ...] = ()
+    home: bool = False
+    elements: tuple[str, ...] = ()
+    names: tuple[str, ...] = ()
+    keys: tuple[str, ...] = ()
+    to_roles: bool = True
+    to_users: bool = False
+
+
+RoleRequest: TypeAlias = CreateRole | RenameRole | DropRole | ChangePrivileges
+
+
+def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
+    """The error of a change that is not made; ``what``: a sentence without its full stop."""
+    return GraphError(f"{what}. Nothing was changed.", code=code)
+
+
+def role_named(users: Users, name: str) -> Role:
+    """The role with a name. Raises ``GraphError`` if there is none."""
+    role = users.roles.get(name)
+    if role is None:
+        raise refused(f"There is no role '{name:.100}'; SHOW ROLES lists them")
+    return role
+
+
+def _create(change: CreateRole, users: Users, directory: Directory) -> UserChange | None:
+    exists = change.name in users.roles
+    if exists and change.if_absent:
+        return None
+    if exists and change.replaces:
+        _check_removable(change.name)
+    else:
+        _check_new_name(change.name, users)
+        if len(users.roles) >= ROLES_MAX:
+            raise refused(f"There are already {ROLES_MAX} roles, which is the maximum")
+    copied = () if change.original is None else role_named(users, change.original).privileges
+    former = users.roles[change.name].former_names if exists else ()
+    created = RoleChange(change.name, _living(copied, directory), former_names=former)
+    if not exists:
+        return UserChange(roles=(created,))
+    return UserChange(_members(users, change.name), roles=(created,), dropped_roles=(change.name,))
+
+
+def _rename(change: RenameRole, users: Users, directory: Directory) -> UserChange | None:
+    if change.if_there and change.name not in users.roles:
+        return None
+    role = role_named(users, change.name)
+    _check_removable(change.name)
+    if change.new_name == change.name:
+        return None
+    _check_new_name(change.new_name, users)
+    former = tuple(name for name in (*role.former_names, change.name) if name != change.new_name)
+    return UserChange(
+        _members(users, change.name, change.new_name),
+        roles=(RoleChange(change.new_name, _living(role.privileges, directory), (), former),),
+        dropped_roles=(change.name,),
+    )
+
+
+def _drop(change: DropRole, users: Users, directory: Directory) -> UserChange | None:
+    if change.if_there and change.name not in users.roles:
+        return None
+    role_named(users, change.name)
+    _check_removable(change.name)
+    return UserChange(_members(users, change.name), dropped_roles=(change.name,))
+
+
+def _check_new_name(name: str, users: Users) -> None:
+    if problem := name_problem(name, "role"):
+        raise refused(problem.capitalize())
+    if name in users.roles:
+        raise refused(f"There is a role '{name}' already")
+
+
+def _check_removable(name: str) -> None:
+    if name == PUBLIC:
+        raise refused(f"Every user has the role {PUBLIC}; only its privileges can be changed")
+    if name in BUILT_IN:
+        raise _built_in(name)
+
+
+def _built_in(name: str) -> GraphError:
+    return refused(
+        f"The role '{name}' is built in, and cannot be changed. Make one of your own with "
+        f"CREATE ROLE name AS COPY OF {name}"
+    )
+
+
+def _members(users: Users, role: str, *instead: str) -> tuple[User, ...]:
+    """The users who have a role, each without it, or with another one instead."""
+    return tuple(
+        replace(user, roles=tuple(sorted({*user.roles, *instead} - {role})))
+        for user in users
+        if role in user.roles
+    )
+
+
+def _change_privileges(
+    change: ChangePrivileges, users: Users, directory: Directory
+) -> UserChange | None:
+    named = _privileges_of(change, directory)
+    revokes = change.verb.startswith("REVOKE")
+    roles, changed_users = [], []
+    for name in dict.fromkeys(change.grantees):
+        user = _user_meant(change, users, name)
+        held: Collection[Privilege] = (
+            role_named(users, name).privileges if user is None else set(user.privileges)
+        )
+        concerned = tuple(each for each in named if (each in held) is revokes)
+        if not concerned:
+            continue
+        difference = RoleChange(name, removed=concerned) if revokes else RoleChange(name, concerned)
+        if user is not None:
+            own = Role(user.privileges).changed(difference).privileges
+            changed_users.append(replace(user, privileges=_living(own, directory)))
+        elif name in BUILT_IN:
+            raise _built_in(name)
+        else:
+            roles.append(difference)
+    return UserChange(tuple(changed_users), roles=tuple(roles)) if roles or changed_users else None
+
+
+def _user_meant(change: ChangePrivileges, users: Users, name: str) -> User | None:
+    """The user whom a grantee's name means; None if it means a role."""
+    user, is_role = users.named(name), change.to_roles and name in users.roles
+    if not change.to_users:
+        if user is not None and not is_role:
+            raise refused(
+                f"'{name}' is a user, and privileges belong to roles. Give the privilege to a "
+                "role, and that role to the user"
+            )
+        return None
+    if user is not None and is_role:
+        raise refused(f"'{name}' is a user and a role. Write USER or ROLE before the name")
+    if user is None and not is_role:
+        raise refused(f"There is no user{' or role' if change.to_roles else ''} '{name:.100}'")
+    return user
+
+
+def _privileges_of(change: ChangePrivileges, directory: Directory) -> tuple[Privilege, ...]:
+    """The single privileges that a statement names."""
+    action = PrivilegeAction(change.action)
+    if "" in (*change.names, *change.keys):
+        raise refused("The name of a label, a type, a key or a user cannot be empty")
+    names = change.names
+    if DEFINITIONS[action].qualifier is Qualifier.PATTERNS:
+        names = tuple("" if name == "*" else name for name in names)
+    kinds = (False, True) if change.verb == "REVOKE" else (change.verb.endswith("DENY"),)
+    parts: list[Any] = [
+        kinds,
+        _numbers(change, directory),
+        *(each or ("",) for each in (change.elements, names, change.keys)),
+    ]
+    if prod(map(len, parts[1:])) * len(change.grantees) > AT_ONCE_MAX:
+        raise refused(f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it")
+    return tuple(dict.fromkeys(Privilege(action, *values) for values in product(*parts)))
+
+
+def _numbers(change: ChangePrivileges, directory: Directory) -> list[int]:
+    if not change.databases:
+        return [HOME_DATABASE if change.home else EVERY_DATABASE]
+    numbers = []
+    for name in change.databases:
+        if (record := directory.named(name)) is not None:
+            if record.is_branch:
+                raise refused(
+                    f"'{record.name}' is a branch, and has the privileges of its parent. Name "
+                    f"'{record.parent_names[0]}' instead"
+                )
+            numbers.append(record.number)
+        elif name.lower() != SYSTEM_DATABASE:
+            raise refused(f"There is no database '{name:.100}'", codes.DATABASE_NOT_FOUND)
+        elif (change.verb, change.action) != ("GRANT", PrivilegeAction.ACCESS):
+            raise refused(
+                "The database 'system' has no privileges of its own: every user has ACCESS to it, "
+                "and its commands need privileges ON DBMS"
+            )
+    return numbers
+
+
+def _living(privileges: Iterable[Privilege], directory: Directory) -> tuple[Privilege, ...]:
+    return tuple(each for each in privileges if not _is_dropped(each.database, directory))
+
+
+def _is_dropped(number: int, directory: Directory) -> bool:
+    return number >= 0 and directory.numbered(number) is None
+
+
+def without_dropped_databases(users: Users, directory: Directory) -> UserChange:
+    """The change that removes all privileges on databases that no longer exist."""
+    roles = []
+    for name, role in users.roles.items():
+        places = role.by_database.items()
+        dead = [p for number, held in places if _is_dropped(number, directory) for p in held]
+        if dead:
+            roles.append(RoleChange(name, removed=tuple(dead)))
+    living = ((user, _living(user.privileges, directory)) for user in users if user.privileges)
+    changed = (replace(user, privileges=own) for user, own in living if own != user.privileges)
+    return UserChange(tuple(changed), roles=tuple(roles))
+
+
+DECIDERS: Final[Mapping[type[Any], Callable[[Any, Users, Directory], UserChange | None]]] = {
+    CreateRole: _create,
+    RenameRole: _rename,
+    DropRole: _drop,
+    ChangePrivileges: _change_privileges,
+}

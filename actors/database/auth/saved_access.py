@@ -1,0 +1,61 @@
+"""Users, roles and privileges as a backup holds them. ``restored_access.py`` brings them back.
+
+Every backup holds the denials on its databases, because a grant ON GRAPH * would otherwise open a
+restored database to those who were denied it. Only on request does it hold all users and roles.
+Both are values of ``Users``, to which the archived log can be applied.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable
+from dataclasses import replace
+
+from rayft.actors.database.auth.passwords import blank_hashes
+from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE, Privilege, Role
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, Scope
+
+__all__ = ["decode_access", "denials_of", "denials_on", "encode_access"]
+
+
+def encode_access(users: Users) -> str:
+    """Encode users and roles as JSON."""
+    return json.dumps({"users": users.records(), "roles": users.role_records()})
+
+
+def decode_access(text: str) -> Users:
+    """Decode what ``encode_access`` wrote. Raises ``ValueError`` if it is damaged."""
+    try:
+        found = json.loads(text)
+        return Users.of(found["users"], found["roles"])
+    except (AttributeError, KeyError, TypeError) as error:
+        raise ValueError(f"the users and roles are damaged: {error!r}") from error
+
+
+def denials_of(role: Role, places: Iterable[int]) -> list[Privilege]:
+    """A role's denials on the databases with these numbers, without those on the DBMS."""
+    held = (one for place in places for one in role.by_database.get(place, ()) if one.denied)
+    return [one for one in held if DEFINITIONS[one.action].scope in (Scope.DATABASE, Scope.GRAPH)]
+
+
+def denials_on(users: Users, databases: Collection[DatabaseRecord]) -> Users:
+    """Only the denials that hold in some databases, with no grant and no password.
+
+    It has the users with such denials of their own, and those whose home is among the databases.
+    """
+    places = {EVERY_DATABASE, HOME_DATABASE, *(record.number for record in databases)}
+    names = {name for record in databases for name in record.names}
+
+    def denials(role: Role) -> tuple[Privilege, ...]:
+        return tuple(denials_of(role, filter(places.__contains__, role.by_database)))
+
+    roles = {name: Role(found) for name, role in users.roles.items() if (found := denials(role))}
+    kept = []
+    for user in users:
+        own = denials(Role(user.privileges)) if user.privileges else ()
+        if own or user.home in names:
+            password = blank_hashes(user.password.encode()).decode()
+            kept.append(replace(user, password=password, privileges=own))
+    return Users(kept, roles)

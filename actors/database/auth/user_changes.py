@@ -1,0 +1,374 @@
+"""What may be asked to change about users, and what becomes of them: decided by the leader alone.
+
+A gateway makes one of these values from a command (``gateway/commands/users.py``), with the
+password hashed already, and sends it as a PackStream map. ``decide`` says how the users concerned
+are afterwards, or refuses; only that result goes through the log.
+
+A cluster that has an administrator always keeps one who can log on: otherwise the door would be
+shut from inside. docs/guides/users.md says how to recover from a lost password.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import asdict, dataclass, replace
+from typing import Any, TypeAlias, get_args
+
+from rayft.actors.database.auth import identities, role_changes
+from rayft.actors.database.auth.passwords import is_hash
+from rayft.actors.database.auth.role_changes import RoleRequest, refused, role_named
+from rayft.actors.database.auth.roles import PUBLIC
+from rayft.actors.database.auth.users import USERS_MAX, User, UserChange, Users, name_problem
+from rayft.actors.database.databases.directory import Directory
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+
+__all__ = [
+    "AlterUser",
+    "Change",
+    "CreateUser",
+    "DropUser",
+    "FirstAdministrator",
+    "GrantRoles",
+    "OwnPassword",
+    "RenameUser",
+    "RevokeRoles",
+    "change_from",
+    "change_record",
+    "decide",
+    "is_new_in_format_4",
+    "privileges_for",
+]
+
+# Of roles, their privileges and their members. All are in the head of each snapshot.
+ROLES_BYTES_MAX = 12 * 2**20
+HOME_CHARS_MAX = 255
+
+
+@dataclass(frozen=True, slots=True)
+class CreateUser:
+    name: str
+    password: str  # hashed
+    change_required: bool = True
+    suspended: bool = False
+    replaces: bool = False  # OR REPLACE
+    if_absent: bool = False  # IF NOT EXISTS
+    home: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class AlterUser:
+    """A request to alter a user. A field that is ``None`` stays as it is."""
+
+    name: str
+    password: str | None = None  # hashed
+    change_required: bool | None = None
+    suspended: bool | None = None
+    if_there: bool = False  # IF EXISTS
+    home: str | None = None  # empty for REMOVE HOME DATABASE
+
+
+@dataclass(frozen=True, slots=True)
+class RenameUser:
+    name: str
+    new_name: str
+    if_there: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class DropUser:
+    name: str
+    if_there: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class GrantRoles:
+    roles: tuple[str, ...]
+    names: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class RevokeRoles:
+    roles: tuple[str, ...]
+    names: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class FirstAdministrator:
+    """A request to create the operator's administrator, if no other one can log on."""
+
+    name: str
+    password: str  # hashed
+
+
+@dataclass(frozen=True, slots=True)
+class OwnPassword:
+    """A request to change the password of the user who sends it."""
+
+    password: str  # hashed
+
+
+Change: TypeAlias = (
+    CreateUser
+    | AlterUser
+    | RenameUser
+    | DropUser
+    | GrantRoles
+    | RevokeRoles
+    | FirstAdministrator
+    | OwnPassword
+    | RoleRequest
+)
+_CHANGES: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Change)}
+
+
+def change_record(change: Change) -> dict[str, Any]:
+    """Convert a change of users to the map that is sent to the leader."""
+    record = {"change": type(change).__name__, **asdict(change)}
+    if record.get("home", "") is None:  # leaders of earlier releases do not know the field
+        del record["home"]
+    return record
+
+
+def is_new_in_format_4(change: Change) -> bool:
+    """Whether the leaders of earlier releases would not understand a change."""
+    return isinstance(change, RoleRequest) or getattr(change, "home", None) is not None
+
+
+def change_from(record: Mapping[str, Any]) -> Change:
+    """Convert a map back to a change of users. Raises ``ValueError`` if it is malformed."""
+    fields: dict[str, Any] = {
+        key: tuple(value) if isinstance(value, list) else value for key, value in record.items()
+    }
+    kind = _CHANGES.get(str(fields.pop("change", None)))
+    password = fields.get("password")
+    if kind is None or (password is not None and not is_hash(password)):
+        raise ValueError("this is no change of users that this version knows: upgrade this server")
+    try:
+        change: Change = kind(**fields)
+    except TypeError as error:
+        raise ValueError(f"a change of users is damaged: {error}") from error
+    return change
+
+
+def privileges_for(change: Change) -> list[PrivilegeAction]:
+    """The privileges that whoever asks for a change needs."""
+    p = PrivilegeAction
+    match change:
+        case CreateUser():
+            needed = {p.CREATE_USER: True, p.DROP_USER: change.replaces}
+        case AlterUser():
+            needed = {
+                p.SET_PASSWORDS: (change.password, change.change_required) != (None, None),
+                p.SET_USER_STATUS: change.suspended is not None,
+                p.SET_USER_HOME: change.home is not None,
+            }
+        case role_changes.CreateRole():
+            needed = {
+                p.CREATE_ROLE: True,
+                p.DROP_ROLE: change.replaces,
+                p.ASSIGN_PRIVILEGE: change.original is not None,
+            }
+        case role_changes.ChangePrivileges():
+            revokes = change.verb.startswith("REVOKE")
+            needed = {p.REMOVE_PRIVILEGE: revokes, p.ASSIGN_PRIVILEGE: not revokes}
+        case OwnPassword():
+            needed = {}
+        case _:
+            needed = {_PRIVILEGES[type(change)]: True}
+    return [action for action, is_needed in needed.items() if is_needed]
+
+
+_PRIVILEGES: Mapping[type[Any], PrivilegeAction] = {
+    RenameUser: PrivilegeAction.RENAME_USER,
+    DropUser: PrivilegeAction.DROP_USER,
+    GrantRoles: PrivilegeAction.ASSIGN_ROLE,
+    RevokeRoles: PrivilegeAction.REMOVE_ROLE,
+    FirstAdministrator: PrivilegeAction.ALL_DBMS,
+    role_changes.RenameRole: PrivilegeAction.RENAME_ROLE,
+    role_changes.DropRole: PrivilegeAction.DROP_ROLE,
+}
+
+
+def decide(
+    change: Change, users: Users, directory: Directory, asker: User | None = None, unique: str = ""
+) -> UserChange | None:
+    """Decide a change that ``asker`` requests; ``None`` if it changes nothing.
+
+    ``unique`` is a random text for the id of a new user, and empty while the log cannot hold ids.
+    Raises ``GraphError``: it is refused.
+    """
+    decided = _decided(change, users, directory, asker, unique)
+    if decided is None:
+        return None
+    after = users.changed(decided, 0)
+    if after.roles_bytes > max(ROLES_BYTES_MAX, users.roles_bytes):
+        decided = _with_room(change, users, directory, asker, unique)
+        after = users.changed(decided, 0)
+        if after.roles_bytes > ROLES_BYTES_MAX:
+            raise refused(
+                f"Roles, their privileges and their members would take more than "
+                f"{ROLES_BYTES_MAX >> 20} MiB, which is the maximum. Drop roles that are not needed"
+            )
+    if users.has_administrator and not after.has_administrator:
+        raise refused(
+            "The cluster would have no administrator left who can log on. Give another user the "
+            "role admin first"
+        )
+    return decided
+
+
+def _decided(
+    change: Change, users: Users, directory: Directory, asker: User | None, unique: str
+) -> UserChange | None:
+    if isinstance(change, RoleRequest):
+        return role_changes.DECIDERS[type(change)](change, users, directory)
+    decided = _DECIDERS[type(change)](change, users, asker)
+    if decided is None:
+        return None
+    if isinstance(change, RenameUser):
+        return identities.renamed(decided, users, has_ids=bool(unique))
+    is_new = isinstance(change, FirstAdministrator) and users.named(change.name) is None
+    if is_new or isinstance(change, CreateUser | DropUser):
+        return identities.replaced(decided, users, unique)
+    return decided
+
+
+def _with_room(
+    change: Change, users: Users, directory: Directory, asker: User | None, unique: str
+) -> UserChange:
+    """Decide a change together with the removal of all privileges on dropped databases."""
+    removal = role_changes.without_dropped_databases(users, directory)
+    decided = _decided(change, users.changed(removal, 0), directory, asker, unique) or UserChange()
+    return replace(
+        decided,
+        users=(*(u for u in removal.users if u.name not in decided.dropped), *decided.users),
+        roles=(*(r for r in removal.roles if r.name not in decided.dropped_roles), *decided.roles),
+    )
+
+
+def _create(change: CreateUser, users: Users, asker: User | None) -> UserChange | None:
+    problem = name_problem(change.name)
+    if problem:
+        raise refused(f"{problem[:1].upper()}{problem[1:]}")
+    if users.named(change.name) is not None and not change.replaces:
+        if change.if_absent:
+            return None
+        raise refused(f"There is a user '{change.name}' already")
+    if len(users) >= USERS_MAX:
+        raise refused(f"There are already {USERS_MAX} users, which is the maximum")
+    user = User(
+        change.name,
+        change.password,
+        suspended=change.suspended,
+        change_required=change.change_required,
+        home=_checked_home(change.home or ""),
+    )
+    return UserChange((user,))
+
+
+def _alter(change: AlterUser, users: Users, asker: User | None) -> UserChange | None:
+    before = _find(users, change.name, change.if_there)
+    if before is None:
+        return None
+    after = before
+    if change.password is not None:
+        after = replace(after, password=change.password, login=0)
+    if change.change_required is not None:
+        after = replace(after, change_required=change.change_required)
+    if change.suspended is not None:
+        after = replace(after, suspended=change.suspended)
+    if change.home is not None:
+        after = replace(after, home=_checked_home(change.home), home_dropped=False)
+    return UserChange((after,)) if after != before else None
+
+
+def _rename(change: RenameUser, users: Users, asker: User | None) -> UserChange | None:
+    before = _find(users, change.name, change.if_there)
+    if before is None or change.name == change.new_name:
+        return None
+    problem = name_problem(change.new_name)
+    if problem:
+        raise refused(f"{problem[:1].upper()}{problem[1:]}")
+    if users.named(change.new_name) is not None:
+        raise refused(f"There is a user '{change.new_name}' already")
+    return UserChange((replace(before, name=change.new_name),), (change.name,))
+
+
+def _drop(change: DropUser, users: Users, asker: User | None) -> UserChange | None:
+    before = _find(users, change.name, change.if_there)
+    return None if before is None else UserChange(dropped=(change.name,))
+
+
+def _grant(change: GrantRoles, users: Users, asker: User | None) -> UserChange | None:
+    roles = _known(change.roles, users) - {PUBLIC}
+    return _with_roles(change.names, users, lambda had: had | roles)
+
+
+def _revoke(change: RevokeRoles, users: Users, asker: User | None) -> UserChange | None:
+    roles = _known(change.roles, users)
+    if PUBLIC in roles:
+        raise refused(f"Every user has the role {PUBLIC}; only its privileges can be revoked")
+    return _with_roles(change.names, users, lambda had: had - roles)
+
+
+def _first(change: FirstAdministrator, users: Users, asker: User | None) -> UserChange | None:
+    """Create the first administrator, unless there is one. Other users may exist already."""
+    if users.has_administrator:
+        return None
+    before = users.named(change.name)
+    roles = tuple(sorted({"admin", *(before.roles if before is not None else ())}))
+    user = User(change.name, change.password, roles=roles)
+    if before is not None:
+        user = replace(user, home=before.home, id=before.id, home_dropped=before.home_dropped)
+    return UserChange((user,))
+
+
+def _own(change: OwnPassword, users: Users, asker: User | None) -> UserChange | None:
+    if asker is None:
+        raise refused("No user is logged on, so there is no password to change")
+    return UserChange((replace(asker, password=change.password, login=0, change_required=False),))
+
+
+def _find(users: Users, name: str, if_there: bool) -> User | None:
+    user = users.named(name)
+    if user is None and not if_there:
+        raise refused(f"There is no user '{name}'")
+    return user
+
+
+def _known(roles: Iterable[str], users: Users) -> set[str]:
+    for role in roles:
+        role_named(users, role)
+    return set(roles)
+
+
+def _checked_home(name: str) -> str:
+    """Normalize the name of a home database. As in Neo4j, that database need not exist yet."""
+    if len(name) > HOME_CHARS_MAX or not name.isprintable():
+        raise refused("That cannot be the name of a database")
+    return name.lower()
+
+
+def _with_roles(
+    names: Iterable[str], users: Users, roles: Callable[[set[str]], set[str]]
+) -> UserChange | None:
+    changed = []
+    for name in dict.fromkeys(names):
+        before = _find(users, name, if_there=False)
+        assert before is not None
+        after = replace(before, roles=tuple(sorted(roles(set(before.roles)))))
+        if after != before:
+            changed.append(after)
+    return UserChange(tuple(changed)) if changed else None
+
+
+_DECIDERS: dict[type[Any], Callable[[Any, Users, User | None], UserChange | None]] = {
+    CreateUser: _create,
+    AlterUser: _alter,
+    RenameUser: _rename,
+    DropUser: _drop,
+    GrantRoles: _grant,
+    RevokeRoles: _revoke,
+    FirstAdministrator: _first,
+    OwnPassword: _own,
+}

@@ -1,0 +1,303 @@
+"""Users and roles: a value that all servers hold alike.
+
+``Users`` is part of the replicated state. It never changes: a change, which comes through the log,
+makes another one. The leader decides what a user looks like afterwards and puts that into the log
+(``user_registry.py``); all servers only take it down, so a later version with other rules
+changes nothing that was decided.
+
+A *login* is what a connection has once its client has shown a password: a number, the index of the
+log entry that set that password. Gateways put it on every request, and each server looks up what it
+is worth with the users as they are then. So a new password, a suspension or a removal ends what was
+opened before, everywhere, as soon as it is applied, and a new user never inherits an old one's
+connections. Two numbers belong to no user: ``NOBODY``, and ``CLUSTER``, which is the cluster itself
+(the Python handle, and every client where authentication is off).
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import cached_property
+from typing import Any
+
+import msgspec
+
+from rayft.actors.database.auth.passwords import is_hash
+from rayft.actors.database.auth.permissions import Permissions
+from rayft.actors.database.auth.roles import (
+    FIRST_ROLES,
+    PUBLIC,
+    Privilege,
+    Role,
+    RoleChange,
+    decode_privileges,
+    encode_privileges,
+)
+
+__all__ = [
+    "CLUSTER",
+    "NAME_CHARS_MAX",
+    "NOBODY",
+    "USERS_MAX",
+    "User",
+    "UserChange",
+    "Users",
+    "name_problem",
+    "user_id",
+]
+
+NOBODY = 0
+CLUSTER = 1  # the first entry of a log is a leader's own, so no user has it
+
+# All of them are in the memory of every server, and in the heads of snapshots.
+USERS_MAX = 10_000
+NAME_CHARS_MAX = 64
+# The combinations of roles whose permissions are remembered. Tokens can name any combination.
+_PERMISSIONS_MAX = 20_000
+# An id is the user's first name, this character, which no name has, and what makes it unique.
+_ID_SEPARATOR = "\x1f"
+_OF_TOKEN = "token"  # noqa: S105  # the end of an id
+
+
+@dataclass(frozen=True, slots=True)
+class User:
+    """One user. ``password`` is a hash (``passwords.py``)."""
+
+    name: str
+    password: str
+    login: int = 0  # index of the entry that set the password; 0: the entry that this is in
+    roles: tuple[str, ...] = ()  # in alphabetical order, without PUBLIC
+    suspended: bool = False
+    change_required: bool = False  # nothing may be done before the password is changed
+    home: str = ""  # the name or alias of the home database, which need not exist; empty: default
+    privileges: tuple[Privilege, ...] = ()  # the user's own, from Memgraph's GRANT DATABASE
+    id: str = ""  # empty for a user from before format 5 who has not been renamed since
+    home_dropped: bool = False  # grants ON HOME do not hold until the home is set again
+
+    @property
+    def identity(self) -> str:
+        """What stands for the user as the owner of branches and projections. It never changes."""
+        return self.id or self.name
+
+    def record(self) -> dict[str, Any]:
+        """Convert the user to the map that the log and snapshots store."""
+        record = {name: getattr(self, name) for name in _SINCE_FORMAT_2}
+        record |= {name: value for name in _IF_SET if (value := getattr(self, name))}
+        if self.privileges:
+            record["privileges"] = encode_privileges(self.privileges)
+        return record
+
+    @staticmethod
+    def of(record: Mapping[str, Any]) -> User:
+        """Build a user from a stored map. Raises ``ValueError`` if it is damaged."""
+        try:
+            roles = tuple(map(str, record["roles"]))
+            privileges = decode_privileges(record.get("privileges", "[]"))
+            user = User(**{**record, "roles": roles, "privileges": privileges})
+        except (KeyError, TypeError) as error:
+            raise ValueError(f"a user's record is damaged: {error!r}") from error
+        if name_problem(user.name) or not is_hash(user.password) or type(user.login) is not int:
+            raise ValueError("a user's record is damaged")
+        return user
+
+
+_SINCE_FORMAT_2 = ("name", "password", "login", "roles", "suspended", "change_required")
+_IF_SET = ("home", "id", "home_dropped")
+
+
+@dataclass(frozen=True, slots=True)
+class UserChange:
+    """What one log entry says of users and roles. What it drops goes before the rest is stored."""
+
+    users: tuple[User, ...] = ()  # as they are from now on
+    dropped: tuple[str, ...] = ()
+    roles: tuple[RoleChange, ...] = ()
+    dropped_roles: tuple[str, ...] = ()
+    retired: tuple[str, ...] = ()  # to add to ``Users.retired``
+
+    @property
+    def needs_format_4(self) -> bool:
+        """Whether the change has something that servers of formats 2 and 3 cannot read."""
+        of_users = any(user.home or user.privileges for user in self.users)
+        return of_users or bool(self.roles or self.dropped_roles)
+
+    def encode(self) -> bytes:
+        value = {"users": [user.record() for user in self.users], "dropped": self.dropped}
+        if self.roles or self.dropped_roles:
+            # Former names came with format 5.
+            roles = [msgspec.to_builtins(r)[: None if r.former_names else -1] for r in self.roles]
+            value |= {"roles": roles, "dropped_roles": self.dropped_roles}
+        if self.retired:
+            value["retired"] = self.retired
+        return json.dumps(value).encode()
+
+    @staticmethod
+    def decode(data: bytes) -> UserChange:
+        """Decode a change of users from the log. Raises ``ValueError`` if it is damaged."""
+        try:
+            value = json.loads(data)
+            return UserChange(
+                tuple(User.of(record) for record in value["users"]),
+                tuple(map(str, value["dropped"])),
+                msgspec.convert(value.get("roles", ()), tuple[RoleChange, ...]),
+                tuple(map(str, value.get("dropped_roles", ()))),
+                tuple(map(str, value.get("retired", ()))),
+            )
+        except (KeyError, TypeError, msgspec.ValidationError) as error:
+            raise ValueError(f"a change of users is damaged: {error!r}") from error
+
+
+class Users:
+    """All users and roles as of one index of the log. Any thread may read them."""
+
+    def __init__(
+        self,
+        users: Iterable[User] = (),
+        roles: Mapping[str, Role] = FIRST_ROLES,
+        retired: frozenset[str] = frozenset(),
+    ) -> None:
+        # The names that users without an id have given up, and that still stand for those users.
+        self.retired = retired
+        self.roles = roles  # by name, with PUBLIC and the built-in ones
+        self._by_name = {user.name: user for user in users}
+        self._by_login = {user.login: user for user in self._by_name.values()}
+        self._permissions: dict[tuple[Any, ...], Permissions] = {}
+
+    def __len__(self) -> int:
+        return len(self._by_name)
+
+    def __iter__(self) -> Iterator[User]:
+        return iter(self._by_name.values())
+
+    def named(self, name: str) -> User | None:
+        return self._by_name.get(name)
+
+    def logged_in(self, login: int) -> User | None:
+        """The user that a login belongs to; None if it is not, or no longer, valid."""
+        return self._by_login.get(login)
+
+    def of_token(self, name: str, roles: tuple[str, ...]) -> User:
+        """The user that a token names, who is not stored."""
+        own_id = user_id(name, _OF_TOKEN) if name in self.retired else ""
+        return User(name, "", NOBODY, roles, id=own_id)
+
+    def name_of(self, identity: str) -> str:
+        """The present name of the owner of a branch or a projection."""
+        if (user := self._by_identity.get(identity)) is not None:
+            return user.name
+        name, _, unique = identity.partition(_ID_SEPARATOR)
+        is_dropped = unique != _OF_TOKEN if unique else name in self.retired
+        return f"{name} (dropped)" if is_dropped else name
+
+    @cached_property
+    def _by_identity(self) -> Mapping[str, User]:
+        return {user.identity: user for user in self}
+
+    @cached_property
+    def _former_denials(self) -> Mapping[str, list[Role]]:
+        """By name, the denials of each role that once had the name."""
+        found: dict[str, list[Role]] = {}
+        for role in self.roles.values():
+            if role.former_names:
+                denials = Role(each for each in role.privileges if each.denied)
+                for name in role.former_names:
+                    found.setdefault(name, []).append(denials)
+        return found
+
+    def all(self) -> list[User]:
+        """All users, sorted by name."""
+        return [user for _, user in sorted(self._by_name.items())]
+
+    def permissions(self, user: User) -> Permissions:
+        """What a user may do. Users with the same roles share the answer."""
+        has_token = not user.password
+        key = (user.login,) if user.privileges else (user.roles, has_token, user.home_dropped)
+        found = self._permissions.get(key)
+        if found is None:
+            roles = [self.roles[name] for name in (PUBLIC, *user.roles) if name in self.roles]
+            for name in user.roles if has_token else ():
+                roles += self._former_denials.get(name, ())
+            if len(self._permissions) >= _PERMISSIONS_MAX:
+                self._permissions.clear()
+            found = self._permissions[key] = Permissions(
+                [*roles, Role(user.privileges)], user.home_dropped
+            )
+        return found
+
+    def is_administrator(self, user: User) -> bool:
+        """Whether a user is not suspended, and may manage users, roles and privileges."""
+        return not user.suspended and self.permissions(user).is_administrator
+
+    @cached_property
+    def has_administrator(self) -> bool:
+        likely = (user for user in self if "admin" in user.roles)
+        return any(map(self.is_administrator, likely)) or any(map(self.is_administrator, self))
+
+    @cached_property
+    def roles_bytes(self) -> int:
+        """About how much of a snapshot the roles, their privileges and their members take."""
+        of_roles = sum(len(name) + len(role.encoded) for name, role in self.roles.items())
+        of_roles += sum(len(name) + 4 for role in self.roles.values() for name in role.former_names)
+        members = sum(len(name) + 4 for user in self for name in user.roles)
+        return of_roles + members + 40 * sum(len(user.privileges) for user in self)
+
+    def changed(self, change: UserChange, index: int) -> Users:
+        """These users and roles after entry ``index`` of the log."""
+        users = self._by_name.copy()
+        for name in change.dropped:
+            users.pop(name, None)
+        for user in change.users:
+            users[user.name] = user if user.login else replace(user, login=index)
+        roles = dict(self.roles)
+        for name in change.dropped_roles:
+            roles.pop(name, None)
+        for role in change.roles:
+            roles[role.name] = roles.get(role.name, Role()).changed(role)
+        return Users(users.values(), roles, self.retired.union(change.retired))
+
+    def records(self) -> list[dict[str, Any]]:
+        """All users as the maps that a snapshot stores, and then the retired names, if any."""
+        retired = [{"retired": sorted(self.retired)}] if self.retired else []
+        return [*(user.record() for user in self.all()), *retired]
+
+    def role_records(self) -> list[dict[str, Any]]:
+        """The roles that a new cluster does not have as they are, as a snapshot stores them."""
+        own = (
+            (name, role) for name, role in self.roles.items() if role is not FIRST_ROLES.get(name)
+        )
+        return [
+            {"name": name, "privileges": role.encoded}
+            | ({"former_names": role.former_names} if role.former_names else {})
+            for name, role in own
+        ]
+
+    @staticmethod
+    def of(records: Iterable[Mapping[str, Any]], roles: Iterable[Mapping[str, Any]] = ()) -> Users:
+        """Build users and roles from a snapshot's maps. Raises ``ValueError`` if one is damaged."""
+        stored = list(records)
+        try:
+            own = {str(role["name"]): _role_of(role) for role in roles}
+            retired = stored.pop()["retired"] if stored and "retired" in stored[-1] else ()
+        except (KeyError, TypeError) as error:
+            raise ValueError(f"a role's record is damaged: {error!r}") from error
+        return Users(map(User.of, stored), {**FIRST_ROLES, **own}, frozenset(retired))
+
+
+def _role_of(record: Mapping[str, Any]) -> Role:
+    return Role(decode_privileges(record["privileges"]), map(str, record.get("former_names", ())))
+
+
+def user_id(name: str, unique: str) -> str:
+    """The id for a new user. It has the name, so that what a dropped user has left can show it."""
+    return f"{name}{_ID_SEPARATOR}{unique}"
+
+
+def name_problem(name: str, what: str = "user") -> str:
+    """Why no user, or no role, can have a name; empty if one can."""
+    if not 1 <= len(name) <= NAME_CHARS_MAX:
+        return f"a {what}'s name has 1 to {NAME_CHARS_MAX} characters"
+    # A colon or slash would end the name in files and variables that hold "name:password".
+    if not name.isprintable() or any(c.isspace() or c in ":/,`'\"\\" for c in name):
+        return f"a {what}'s name has no blanks, quotes, commas, colons or slashes"
+    return ""

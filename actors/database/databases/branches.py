@@ -1,0 +1,149 @@
+"""Statements about branches, and the leader's decision on each.
+
+A branch is a database whose record names a parent. Wherever a change of the directory stores a new
+record of that kind, each server forks the parent's graph as of that entry. So a reset drops the
+branch and stores it again under a new number, and so does a merge, behind its writes.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from msgspec import structs
+
+from rayft.actors.database.databases.changes import (
+    BranchChange,
+    Circumstances,
+    CreateBranch,
+    DropBranch,
+    IfTaken,
+    check_room,
+    refused,
+)
+from rayft.actors.database.databases.directory import (
+    SEPARATOR,
+    SYSTEM_DATABASE,
+    DatabaseRecord,
+    Directory,
+    DirectoryChange,
+    not_found,
+)
+from rayft.bolt import status as codes
+
+__all__ = ["BRANCHES_MAX", "decide_branch", "expired", "find_branch"]
+
+# Of one database. Each checkpoint lists all blocks of each branch, twice.
+BRANCHES_MAX: Final = 1_000
+_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{0,62}")
+
+
+def find_branch(
+    change: BranchChange, directory: Directory, home: str
+) -> tuple[DatabaseRecord, str]:
+    """The parent that a statement is about, and the full name of its branch, which may not exist.
+
+    Raises ``GraphError`` if there is no such parent.
+    """
+    prefix, _, short = change.name.lower().rpartition(SEPARATOR)
+    session = home if change.session in ("", SYSTEM_DATABASE) else change.session
+    given = [name for name in (change.parent, prefix) if name]
+    parents = [_parent(name, directory) for name in given or [session.partition(SEPARATOR)[0]]]
+    if parents[0] != parents[-1]:
+        raise refused(f"'{change.name[:100]}' is no branch of '{parents[0].name}'")
+    return parents[0], f"{parents[0].name}{SEPARATOR}{short}"
+
+
+def _parent(name: str, directory: Directory) -> DatabaseRecord:
+    if name.lower() == SYSTEM_DATABASE:
+        raise refused("The database 'system' has no graph to branch", codes.UNSUPPORTED_COMMAND)
+    parent = directory.named(name)
+    if parent is None:
+        raise not_found(name)
+    if parent.is_branch:
+        raise refused(f"'{parent.name}' is a branch, and a branch cannot have branches")
+    return parent
+
+
+def decide_branch(
+    change: BranchChange,
+    parent: DatabaseRecord,
+    name: str,
+    directory: Directory,
+    given: Circumstances,
+) -> DirectoryChange | None:
+    """Work out what a statement does to the directory; None if it does nothing.
+
+    ``parent`` and ``name`` are from ``find_branch``. Raises ``GraphError`` if it is refused.
+    """
+    found = directory.named(name)
+    if isinstance(change, CreateBranch):
+        return _create(change, parent, name, directory, given)
+    if found is None:
+        if isinstance(change, DropBranch) and change.if_exists:
+            return None
+        text = f"There is no branch '{name[:200]}'. SHOW BRANCHES lists the branches"
+        raise refused(text, codes.DATABASE_NOT_FOUND)
+    if isinstance(change, DropBranch):
+        return DirectoryChange(dropped=(found.number,))
+    renewed = structs.replace(
+        found,
+        number=directory.next_number,
+        created_ms=given.now_ms,
+        capture="OFF",
+        # What a merge has taken over stays committed, so a retry must not repeat it.
+        key_scope=(found.key_scope or found.number) if change.keeps_writes else 0,
+    )
+    return DirectoryChange((renewed,), (found.number,))
+
+
+def _create(
+    change: CreateBranch,
+    parent: DatabaseRecord,
+    name: str,
+    directory: Directory,
+    given: Circumstances,
+) -> DirectoryChange | None:
+    found = directory.named(name)
+    if found is None:
+        _check_new(parent, name.partition(SEPARATOR)[2], directory, given)
+    elif change.if_taken is IfTaken.SKIP:
+        return None
+    elif change.if_taken is IfTaken.FAIL:
+        raise refused(f"The branch '{name}' already exists", codes.EXISTING_DATABASE)
+    record = DatabaseRecord(
+        directory.next_number,
+        name,
+        parent.uuid,  # so that an element id means the same entity in both
+        given.now_ms,
+        language=parent.language,
+        memory_bytes_max=parent.memory_bytes_max,
+        parent=parent.number,
+        parent_names=parent.names,
+        owner=given.user,
+        expires_ms=change.lifetime_ms and given.now_ms + change.lifetime_ms,
+    )
+    return DirectoryChange((record,), () if found is None else (found.number,))
+
+
+def _check_new(
+    parent: DatabaseRecord, short: str, directory: Directory, given: Circumstances
+) -> None:
+    if not _NAME.fullmatch(short):
+        raise refused(
+            f"'{short[:100]}' cannot be the name of a branch. A name has 1 to 63 ASCII letters, "
+            "digits, dots, dashes or underscores, and begins with a letter or digit"
+        )
+    check_room(directory, given)
+    if len(directory.branches_of(parent)) >= BRANCHES_MAX:
+        raise refused(
+            f"The database '{parent.name}' has {BRANCHES_MAX} branches, which is the limit. Drop "
+            "one. A branch that is created with EXPIRES IN drops itself",
+            codes.DATABASE_LIMIT_REACHED,
+        )
+
+
+def expired(directory: Directory, now_ms: int) -> DirectoryChange | None:
+    """The change that drops the branches whose time is over; None if there is none."""
+    over = tuple(record.number for record in directory.branches if 0 < record.expires_ms <= now_ms)
+    return DirectoryChange(dropped=over) if over else None

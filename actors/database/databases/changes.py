@@ -1,0 +1,428 @@
+"""Statements about databases and aliases, and the leader's decision on each.
+
+A gateway sends a statement as one of the values here. The leader decides from the committed
+directory what the directory is to be afterwards, and only that result goes through the log.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from enum import Enum
+from typing import ClassVar, Final, TypeAlias
+
+from msgspec import MsgspecError, Struct, json, structs
+
+from rayft.actors.database.databases.directory import (
+    DEFAULT_ALIAS,
+    DEFAULT_DATABASE,
+    SEPARATOR,
+    SYSTEM_DATABASE,
+    DatabaseRecord,
+    Directory,
+    DirectoryChange,
+    not_found,
+)
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = [
+    "AlterAlias",
+    "AlterDatabase",
+    "BranchChange",
+    "BranchConflicts",
+    "Change",
+    "Circumstances",
+    "CreateAlias",
+    "CreateBranch",
+    "CreateDatabase",
+    "DatabaseChange",
+    "DropAlias",
+    "DropBranch",
+    "DropDatabase",
+    "ErasePast",
+    "IfTaken",
+    "MergeBranch",
+    "RenameDatabase",
+    "ResetBranch",
+    "ResetDatabase",
+    "check_room",
+    "decide",
+    "decode_change",
+    "encode_change",
+    "refused",
+]
+
+# Neo4j's rule, and the underscores that Memgraph allows.
+_NAME: Final = re.compile(r"[a-z0-9][a-z0-9._-]{1,61}[a-z0-9_]")
+_ALIAS_CHARS_MAX: Final = 255
+# Names and aliases together may be so many times the limit on databases.
+_NAMES_PER_DATABASE_MAX: Final = 4
+_ALTERED: Final = (
+    "online",
+    "read_only",
+    "language",
+    "memory_bytes_max",
+    "past_seconds",
+    "past_bytes_max",
+)
+_INHERITED: Final = (
+    "This cluster has data from a release with one database. Some programs, such as LightRAG, keep "
+    "their data in 'neo4j' only because CREATE DATABASE fails, and would now find an empty "
+    "database. To create '{name}' anyway, run: USE system CREATE DATABASE `{name}`. To allow "
+    "CREATE DATABASE in all sessions, first make such programs name 'neo4j' (for LightRAG, "
+    "NEO4J_DATABASE=neo4j), then run: ALTER DATABASE neo4j REMOVE OPTION fallback"
+)
+
+
+class IfTaken(Enum):
+    """What CREATE does if its name exists already."""
+
+    FAIL = "fail"
+    SKIP = "skip"  # IF NOT EXISTS
+    REPLACE = "replace"  # OR REPLACE
+
+
+class _Change(Struct, frozen=True, omit_defaults=True, tag=True):
+    name: str
+
+
+class CreateDatabase(_Change, frozen=True):
+    if_taken: IfTaken = IfTaken.FAIL
+    language: int = 5
+    memory_bytes_max: int = 0
+    capture: str = "OFF"
+    guarded: bool = False  # it was not sent to ``system``, so ``Directory.inherited`` refuses it
+    past_seconds: int = 0
+    past_bytes_max: int = 0
+
+
+class AlterDatabase(_Change, frozen=True):
+    """Set those fields of a database's record that are not None. START and STOP are this, too."""
+
+    online: bool | None = None
+    read_only: bool | None = None
+    language: int | None = None
+    memory_bytes_max: int | None = None
+    fallback: bool | None = None  # of the default database: see ``Directory.inherited``
+    past_seconds: int | None = None
+    past_bytes_max: int | None = None
+
+
+class ResetDatabase(_Change, frozen=True):
+    to: str  # a position in its past (``positions.py``)
+
+
+class ErasePast(_Change, frozen=True):
+    pass
+
+
+class RenameDatabase(_Change, frozen=True):
+    new_name: str
+
+
+class DropDatabase(_Change, frozen=True):
+    if_exists: bool = False
+    with_aliases: bool = False
+
+
+class CreateAlias(_Change, frozen=True):
+    target: str
+    if_taken: IfTaken = IfTaken.FAIL
+
+
+class AlterAlias(_Change, frozen=True):
+    target: str
+    if_exists: bool = False
+
+
+class DropAlias(_Change, frozen=True):
+    if_exists: bool = False
+
+
+class BranchChange(_Change, frozen=True):
+    """A statement about the branch ``name``, on which ``branches.py`` decides."""
+
+    parent: str = ""  # if the statement names one
+    session: str = ""  # the database of the client's session
+    keeps_writes: ClassVar[bool] = False
+
+
+class CreateBranch(BranchChange, frozen=True):
+    if_taken: IfTaken = IfTaken.FAIL
+    lifetime_ms: int = 0  # 0 for no limit
+    as_of: str = ""  # a position in the parent's past, if it is to begin there
+
+
+class ResetBranch(BranchChange, frozen=True):
+    pass
+
+
+class DropBranch(BranchChange, frozen=True):
+    if_exists: bool = False
+
+
+class MergeBranch(BranchChange, frozen=True):
+    keep: str = ""  # "parent" or "branch", if that side is to win conflicts
+    keeps_writes: ClassVar[bool] = True
+
+
+class BranchConflicts(BranchChange, frozen=True):
+    """List what stands in the way of a merge, and change nothing."""
+
+    in_full: bool = False  # with all columns, which gateways before format 5 do not expect
+
+
+DatabaseChange: TypeAlias = (
+    CreateDatabase
+    | AlterDatabase
+    | RenameDatabase
+    | DropDatabase
+    | CreateAlias
+    | AlterAlias
+    | DropAlias
+)
+Change: TypeAlias = (
+    DatabaseChange
+    | ResetDatabase
+    | ErasePast
+    | CreateBranch
+    | ResetBranch
+    | DropBranch
+    | MergeBranch
+    | BranchConflicts
+)
+_DECODER: Final = json.Decoder(Change)
+
+
+@dataclass(frozen=True, slots=True)
+class Circumstances:
+    """What a decision needs besides the directory."""
+
+    uuid: str  # for a new database
+    now_ms: int  # since 1970
+    databases_max: int
+    user: str = ""  # who asks
+
+
+def encode_change(change: Change) -> bytes:
+    return json.encode(change)
+
+
+def decode_change(data: bytes) -> Change:
+    """The change that ``encode_change`` wrote. Raises ``ValueError`` if it is damaged."""
+    try:
+        change: Change = _DECODER.decode(data)
+    except MsgspecError as error:
+        raise ValueError(f"a statement about databases is damaged: {error}") from error
+    return change
+
+
+def decide(
+    change: DatabaseChange, directory: Directory, given: Circumstances
+) -> DirectoryChange | None:
+    """Work out what a statement does to the directory; None if it does nothing.
+
+    Raises ``GraphError`` if the statement is refused.
+    """
+    decided = _decide(change, directory, given)
+    if decided is None:
+        return None
+    for record in filter(None, map(directory.numbered, decided.dropped)):
+        if branches := [branch.name for branch in directory.branches_of(record)]:
+            raise refused(
+                f"The database '{record.name}' has the branches {', '.join(branches[:10])}. Drop "
+                "them first, with DROP BRANCH"
+            )
+    renamed = [
+        structs.replace(
+            branch,
+            name=f"{parent.name}{SEPARATOR}{branch.name.partition(SEPARATOR)[2]}",
+            parent_names=parent.names,
+        )
+        for parent in decided.stored
+        for branch in directory.branches_of(parent)
+        if branch.parent_names != parent.names
+    ]
+    return structs.replace(decided, stored=(*decided.stored, *renamed))
+
+
+def _decide(
+    change: DatabaseChange, directory: Directory, given: Circumstances
+) -> DirectoryChange | None:
+    name = change.name.lower()
+    if name == SYSTEM_DATABASE:
+        if isinstance(change, CreateDatabase) and change.if_taken is IfTaken.SKIP:
+            return None
+        raise refused("The database 'system' cannot be changed", codes.UNSUPPORTED_COMMAND)
+    found = directory.named(name)
+    if found is not None and found.is_branch and not isinstance(change, AlterDatabase):
+        raise refused(f"'{found.name}' is a branch. Use RESET BRANCH or DROP BRANCH")
+    if isinstance(change, CreateDatabase):
+        return _create(name, change, found, directory, given)
+    if isinstance(change, (CreateAlias, AlterAlias, DropAlias)):
+        return _change_alias(name, change, found, directory, given)
+    if found is None:
+        if isinstance(change, DropDatabase) and change.if_exists:
+            return None
+        raise not_found(change.name)
+    if isinstance(change, AlterDatabase):
+        return _alter(change, found, directory)
+    _check_removable(name, found)
+    if isinstance(change, RenameDatabase):
+        new_name = _checked_name(change.new_name.lower())
+        if (taken := directory.named(new_name)) is not None:
+            raise _exists(new_name, taken)
+        return DirectoryChange((structs.replace(found, name=new_name),))
+    if found.aliases and not change.with_aliases:
+        raise refused(
+            f"The database '{name}' has the aliases {', '.join(found.aliases[:10])}. Drop them "
+            "first, or add CASCADE ALIASES"
+        )
+    return DirectoryChange(dropped=(found.number,))
+
+
+def _create(
+    name: str,
+    change: CreateDatabase,
+    found: DatabaseRecord | None,
+    directory: Directory,
+    given: Circumstances,
+) -> DirectoryChange | None:
+    if found is None:
+        if change.guarded and directory.inherited:
+            raise refused(_INHERITED.format(name=name[:100]), codes.UNSUPPORTED_COMMAND)
+        _checked_name(name)
+        check_room(directory, given)
+    elif change.if_taken is IfTaken.SKIP:
+        return None
+    elif change.if_taken is IfTaken.FAIL or name not in (found.name, DEFAULT_ALIAS):
+        raise _exists(name, found)
+    record = DatabaseRecord(
+        directory.next_number,
+        name if found is None else found.name,
+        given.uuid,
+        given.now_ms,
+        () if found is None else found.aliases,
+        language=change.language,
+        memory_bytes_max=change.memory_bytes_max,
+        capture=change.capture,
+        past_seconds=change.past_seconds,
+        past_bytes_max=change.past_bytes_max,
+    )
+    return DirectoryChange((record,), () if found is None else (found.number,))
+
+
+def check_room(directory: Directory, given: Circumstances) -> None:
+    """Raise ``GraphError`` if the cluster may not have another database or branch."""
+    if len(directory) >= given.databases_max:
+        raise refused(
+            f"This cluster has {len(directory)} databases, which is its limit. Drop one, or "
+            "start the servers with a higher --max_databases",
+            codes.DATABASE_LIMIT_REACHED,
+        )
+
+
+def _alter(
+    change: AlterDatabase, found: DatabaseRecord, directory: Directory
+) -> DirectoryChange | None:
+    if change.fallback is not None and found.name != DEFAULT_DATABASE:
+        raise refused(f"Only the database '{DEFAULT_DATABASE}' has the option fallback")
+    values = {field: value for field in _ALTERED if (value := getattr(change, field)) is not None}
+    altered = structs.replace(found, **values)
+    if altered == found and change.fallback in (None, directory.inherited):
+        return None
+    return DirectoryChange((altered,), inherited=change.fallback)
+
+
+def _check_removable(name: str, found: DatabaseRecord) -> None:
+    """Raise ``GraphError`` unless the database may be dropped or renamed under this name."""
+    if found.name == DEFAULT_DATABASE:
+        raise refused(
+            "The default database cannot be dropped or renamed. CREATE OR REPLACE DATABASE "
+            f"{DEFAULT_DATABASE} empties it"
+        )
+    if name != found.name:
+        raise refused(f"'{name}' is an alias of '{found.name}'. Name the database itself")
+
+
+def _change_alias(
+    name: str,
+    change: CreateAlias | AlterAlias | DropAlias,
+    holder: DatabaseRecord | None,
+    directory: Directory,
+    given: Circumstances,
+) -> DirectoryChange | None:
+    is_alias = holder is not None and holder.name != name
+    if not isinstance(change, CreateAlias):
+        if not is_alias:
+            if change.if_exists:
+                return None
+            raise refused(f"There is no alias '{name[:100]}'", codes.DATABASE_NOT_FOUND)
+    elif holder is None:
+        _check_new_alias(name, directory, given)
+    elif change.if_taken is IfTaken.SKIP:
+        return None
+    elif change.if_taken is IfTaken.FAIL or not is_alias:
+        raise _exists(name, holder)
+    if name == DEFAULT_ALIAS:
+        raise refused(f"The alias '{name}' always stands for the default database")
+    stored = []
+    if holder is not None:
+        others = tuple(alias for alias in holder.aliases if alias != name)
+        stored.append(structs.replace(holder, aliases=others))
+    if not isinstance(change, DropAlias):
+        target = _target(change.target.lower(), directory)
+        if target == holder:
+            return None
+        stored.append(structs.replace(target, aliases=tuple(sorted((*target.aliases, name)))))
+    return DirectoryChange(tuple(stored))
+
+
+def _target(name: str, directory: Directory) -> DatabaseRecord:
+    if name == SYSTEM_DATABASE:
+        raise refused("The database 'system' cannot have an alias", codes.UNSUPPORTED_COMMAND)
+    target = directory.named(name)
+    if target is None:
+        raise not_found(name)
+    if target.is_branch:
+        raise refused(f"'{target.name}' is a branch, and a branch cannot have an alias")
+    if name not in (target.name, DEFAULT_ALIAS):
+        raise refused(f"'{name}' is an alias itself. Name its database, '{target.name}'")
+    return target
+
+
+def _checked_name(name: str) -> str:
+    if not _NAME.fullmatch(name) or name.startswith(SYSTEM_DATABASE):
+        raise refused(
+            f"'{name[:100]}' cannot be the name of a database. A name has 3 to 63 ASCII letters, "
+            "digits, dots, dashes or underscores. It begins with a letter or digit, but not with "
+            "'system', and does not end with a dot or dash"
+        )
+    return name
+
+
+def _check_new_alias(name: str, directory: Directory, given: Circumstances) -> None:
+    usable = name.isprintable() and name == name.strip() and not set(name) & set("@`")
+    if not (usable and 1 <= len(name) <= _ALIAS_CHARS_MAX):
+        raise refused(
+            f"{name[:100]!r} cannot be an alias. An alias has 1 to {_ALIAS_CHARS_MAX} printable "
+            "characters other than @ and `, and no space at either end"
+        )
+    if directory.name_count >= _NAMES_PER_DATABASE_MAX * given.databases_max:
+        raise refused(
+            f"This cluster has {directory.name_count} names and aliases of databases, which is its "
+            "limit. Drop an alias, or start the servers with a higher --max_databases",
+            codes.DATABASE_LIMIT_REACHED,
+        )
+
+
+def _exists(name: str, found: DatabaseRecord) -> GraphError:
+    if name == found.name:
+        return refused(f"The database '{name}' already exists", codes.EXISTING_DATABASE)
+    return refused(f"The alias '{name}' already exists, for '{found.name}'", codes.EXISTING_ALIAS)
+
+
+def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
+    """The error for a statement that changes nothing. ``what`` says why."""
+    return GraphError(f"{what}. Nothing was changed.", code=code)

@@ -1,0 +1,87 @@
+"""Positions in a database's past, as clients write them: a moment, or a bookmark.
+
+``shop@2026-12-26T14:05:00Z`` and ``shop@rayft:v1:815`` name states of the database ``shop``. Both
+forms have a colon, which the name of a branch never has.
+"""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+from typing import Final, NamedTuple
+
+from neo4j.time import DateTime
+
+from rayft.actors.base.bookmarks import bookmark_of, index_of
+from rayft.actors.database.databases.directory import SEPARATOR
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["Position", "datetime_of", "past_name", "position_of", "split_position"]
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_MILLISECOND: Final = timedelta(milliseconds=1)
+# Cypher writes the name of a time zone behind the offset, which already says enough.
+_ZONE_NAME: Final = re.compile(r"\[[^\[\]]*\]\Z")
+_CHARS_MAX: Final = 100
+
+
+class Position(NamedTuple):
+    """A log index, or a moment in milliseconds since 1970. ``text`` is how the client wrote it."""
+
+    value: int
+    is_index: bool
+    text: str
+
+    @staticmethod
+    def at_index(index: int) -> Position:
+        return Position(index, True, bookmark_of(index))
+
+    def in_database(self, name: str) -> str:
+        """The name of the state that a database had at this position."""
+        return f"{name}{SEPARATOR}{self.text}"
+
+    def includes(self, index: int, time_ms: int) -> bool:
+        """Whether the state at this position has a write with that log index and time."""
+        return (index if self.is_index else time_ms) <= self.value
+
+
+def position_of(given: object, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> Position:
+    """Read a bookmark, or a moment with a time zone. Raises ``GraphError`` with ``code``."""
+    text = given.isoformat() if isinstance(given, datetime | DateTime) else str(given).strip()
+    if (index := index_of(text.lower())) is not None:
+        return Position(index, True, text.lower())
+    try:
+        moment = datetime.fromisoformat(_ZONE_NAME.sub("", text).upper())
+    except ValueError:
+        moment = None
+    if moment is None or moment.tzinfo is None or len(text) > _CHARS_MAX:
+        problem = "has no time zone" if moment else "is neither a moment nor a bookmark"
+        raise GraphError(
+            f"'{text[:_CHARS_MAX]}' {problem}. Write a moment like 2026-12-26T14:05:00Z or "
+            "2026-12-26T15:05:00.250+01:00, and a bookmark like rayft:v1:815. Nothing was done.",
+            code=code,
+        )
+    return Position((moment - _EPOCH) // _MILLISECOND, False, text.lower())
+
+
+def split_position(name: str) -> tuple[str, Position | None]:
+    """Split a name into that of a database and a position, if it has one. Raises ``GraphError``."""
+    database, separator, text = name.rpartition(SEPARATOR)
+    if not separator or ":" not in text:
+        return name, None
+    return database, position_of(text, codes.DATABASE_NOT_FOUND)
+
+
+def past_name(name: str | None, position: object) -> str:
+    """The name of a state of a database, or of the home database. Raises ``ValueError``."""
+    try:
+        found = position_of(bookmark_of(position) if type(position) is int else position)
+        return found.in_database(split_position(name or "")[0])
+    except GraphError as error:
+        raise ValueError(error.message) from None
+
+
+def datetime_of(time_ms: int) -> DateTime:
+    """The value that clients get for a time in milliseconds since 1970."""
+    return DateTime.from_native(_EPOCH + time_ms * _MILLISECOND)

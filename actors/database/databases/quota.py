@@ -1,0 +1,101 @@
+"""Enforces a database's ``memoryLimit``, on what its tenant can delete.
+
+Captured changes, the past and the writes of branches do not count. Any reader can make projections,
+so those have the same amount again to themselves. So have names, which nobody can delete.
+
+Most writes pass by a bound that costs nothing. Beyond that bound the graph is measured, which takes
+a pass over its cells while other databases' writes wait. So a measurement is used again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.graph.branches.own_size import measured_bytes, shared_bytes
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.growth import catalog_bytes, growth_bytes
+
+__all__ = ["Quota", "check_names"]
+
+# A graph may exceed its limit by this factor before it is measured again.
+_TOLERANCE: Final = 1.01
+# For each so many bytes of a graph, one more write is refused without a new measurement.
+_BYTES_PER_REFUSAL: Final = 4 * 2**20
+
+
+@dataclass(slots=True)
+class _Measurement:
+    limit: int
+    size: int
+    shared: int  # the bound at that time
+    growth: int  # by the writes since then; if ``size`` is over the limit, by the refused write
+    refusals: int = 0
+
+
+class Quota:
+    """The leader's checks of one database. It must hear of all writes, in their order."""
+
+    def __init__(self) -> None:
+        self._last: _Measurement | None = None
+
+    def check(
+        self, record: DatabaseRecord, root: Root, write_sets: Sequence[WriteSet] | None
+    ) -> None:
+        """Raise ``GraphError`` if write sets have made ``root`` too large; None for a new graph."""
+        limit = record.memory_bytes_max
+        if write_sets is None or (self._last is not None and self._last.limit != limit):
+            self._last = None
+        if not limit:
+            return
+        projects = any(change.added for each in write_sets or () for change in each.projections)
+        if projects and (size := root.projections.size_bytes) > limit:
+            raise _exceeded(record, "The projections of the", size, "Drop some with gds.graph.drop")
+        growth = sum([growth_bytes(root, each) for each in write_sets or () if each.steps])
+        if growth or write_sets is None:
+            if size := self._size_beyond(limit, root, growth):
+                raise _exceeded(record, "The", size, "Delete data")
+        elif self._last is not None and self._last.size > limit:
+            self._last = None  # something was deleted
+
+    def _size_beyond(self, limit: int, root: Root, growth: int) -> int:
+        """The size of a graph that has grown by ``growth`` bytes; 0 if it is within the limit."""
+        shared, last = shared_bytes(root), self._last
+        if shared <= limit:
+            self._last = None
+            return 0
+        if last is not None and last.size <= limit:
+            # A write may use values that a heap has already, and its estimate may miss large ones.
+            last.growth += growth
+            if last.size + max(last.growth, shared - last.shared) <= _TOLERANCE * limit:
+                return 0
+        elif last is not None and 0 < last.growth <= growth and last.refusals:
+            last.refusals -= 1
+            return last.size
+        size = measured_bytes(root)
+        if size <= limit:
+            self._last = _Measurement(limit, size, shared, 0)
+            return 0
+        self._last = _Measurement(limit, size, shared, growth, size // _BYTES_PER_REFUSAL)
+        return size
+
+
+def check_names(record: DatabaseRecord, root: Root, before_bytes: int) -> None:
+    """Raise ``GraphError`` if the catalog has grown from ``before_bytes`` to beyond the limit."""
+    limit = record.memory_bytes_max
+    if limit and (size := catalog_bytes(root)) > max(limit, before_bytes):
+        subject = "The names of the labels, types and keys of the"
+        raise _exceeded(record, subject, size, "Use names that the database has already")
+
+
+def _exceeded(record: DatabaseRecord, subject: str, size: int, remedy: str) -> GraphError:
+    return GraphError(
+        f"{subject} database '{record.name}' would take about {size / 2**20:.2f} MiB, and its "
+        f"memoryLimit is {record.memory_bytes_max / 2**20:.2f} MiB. Nothing was done. {remedy}, or "
+        f"raise the limit with ALTER DATABASE `{record.name}` SET OPTION memoryLimit.",
+        code="Neo.ClientError.General.LimitReached",
+    )

@@ -1,0 +1,116 @@
+"""What a standby cluster knows of its source: the last report of each ``memgraph_ha follow``.
+
+Reports are part of the replicated state. So status, metrics and a take-over can say what is behind
+when the source and the command are both lost, and a restarted command knows whom it has followed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import UTC, datetime
+from typing import Final, TypeAlias
+
+from msgspec import Struct
+
+from rayft.actors.database.databases.directory import Directory
+
+__all__ = [
+    "LAGS_MAX",
+    "LATE_SECONDS",
+    "REPORT_BYTES_MAX",
+    "STANDBY_NOTE",
+    "Lag",
+    "Reports",
+    "StandbyReport",
+    "active_reports",
+    "notes_of",
+    "storage_items",
+    "with_report",
+]
+
+# A database that is further behind, or a report that is older, is a problem.
+LATE_SECONDS: Final = 60.0
+# A report names so many databases, and counts the others. Each checkpoint has all reports.
+LAGS_MAX: Final = 10
+REPORT_BYTES_MAX: Final = 32 * 1024
+STANDBY_NOTE: Final = "standby: "
+
+
+class Lag(Struct, frozen=True):
+    """A database that lacks something that its source has."""
+
+    name: str
+    transactions: int = 0
+    seconds: float = 0.0
+    reason: str = ""  # why it takes no transactions at present
+
+    @property
+    def is_problem(self) -> bool:
+        return bool(self.reason) or self.seconds > LATE_SECONDS
+
+    def __str__(self) -> str:
+        if self.reason:
+            return f"{self.name} is behind: {self.reason}"
+        return f"{self.name} is {self.transactions:,} transactions behind"
+
+
+class StandbyReport(Struct, frozen=True):
+    """The state of one ``follow`` command."""
+
+    only: str  # the one database that it follows; empty for all
+    source: str  # an address
+    source_cluster_id: str
+    lags: tuple[Lag, ...] = ()  # the worst first
+    problem_count: int = 0  # of all lags
+    trouble: str = ""  # why nothing is followed at present
+    time_ms: int = 0  # when the standby's leader got the report
+    taken_over_at: int | None = None  # the sum of the databases' positions at a take-over
+
+    @property
+    def time_text(self) -> str:
+        return f"{datetime.fromtimestamp(self.time_ms // 1000, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+    def problems(self, now: float) -> Iterator[str]:
+        """What needs attention at the time ``now``, in seconds since 1970."""
+        if self.trouble:
+            yield f"{self.source} is not followed: {self.trouble}"
+        elif now - self.time_ms / 1000 > LATE_SECONDS:
+            yield f"`memgraph_ha follow {self.source}` has not reported since {self.time_text}"
+        named = [str(lag) for lag in self.lags if lag.is_problem]
+        yield from named
+        if self.problem_count > len(named):
+            yield f"{self.problem_count - len(named):,} more databases are behind"
+
+
+Reports: TypeAlias = Mapping[str, StandbyReport]  # by ``only``
+
+
+def with_report(reports: Reports, new: StandbyReport, directory: Directory) -> Reports:
+    """The reports after a new one. One about all databases ends the following of single ones."""
+    kept = {only: one for only, one in reports.items() if new.only or one.taken_over_at is not None}
+    merged = {**kept, new.only: new}
+    return {only: one for only, one in merged.items() if not only or directory.named(only)}
+
+
+def active_reports(reports: Reports, directory: Directory) -> list[StandbyReport]:
+    """The reports about databases that exist, and that have not taken over."""
+    existing = (one for only, one in reports.items() if not only or directory.named(only))
+    return [one for one in existing if one.taken_over_at is None]
+
+
+def notes_of(reports: Reports, directory: Directory, now: float) -> list[str]:
+    """The problems as notes for SHOW SERVERS, which separates notes by semicolons."""
+    problems = (text for one in active_reports(reports, directory) for text in one.problems(now))
+    return [STANDBY_NOTE + text.replace(";", ",") for text in problems]
+
+
+def storage_items(active: Iterable[StandbyReport], now: float) -> list[tuple[str, float]]:
+    """The rows of SHOW STORAGE INFO about a standby; none for another cluster."""
+    if not (reports := list(active)):
+        return []
+    lags = (lag.seconds for one in reports for lag in one.lags)
+    return [
+        ("standby_healthy", int(not any(any(one.problems(now)) for one in reports))),
+        ("standby_databases_behind", sum(one.problem_count for one in reports)),
+        ("standby_lag_seconds", max(lags, default=0.0)),
+    ]

@@ -1,0 +1,168 @@
+"""Runs heavy graph algorithms as Ray tasks, in processes of their own.
+
+A server is one Python process, and some of the loops in C that algorithms consist of hold its
+interpreter from beginning to end: connected components of two million relationships do so for
+130 ms, a search from each node for minutes. Heartbeats would stop and the server would be voted
+out. So a job with much to do becomes a Ray task on the same host: its arrays go to shared memory
+once, the task reads them where they are, and its result comes back in the same way.
+
+    reader thread    put the job, start the task, wait; look at deadline and cancellation meanwhile
+    task             run the job in a thread of lower priority than the servers have
+
+The task writes its progress into a temporary file of eight bytes, which the reader thread reads.
+
+A statement that is stopped ends the task's process: nothing else would interrupt a loop in C. Small
+jobs run where they are, as a task costs some 10 ms, and a second when Ray must start a process
+for it.
+"""
+
+from __future__ import annotations
+
+import os
+import struct
+import tempfile
+import threading
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor, wait
+from contextlib import contextmanager, suppress
+from typing import Any
+
+import ray
+from ray.exceptions import RayError
+from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+from rayft.actors.base import limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.engine_factory import NewEngine
+from rayft.graph.algorithms.catalogue import Job, run_here
+from rayft.graph.algorithms.procedures import algorithm_procedures
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.engine import Engine
+from rayft.graph.errors import GraphError, LimitError
+from rayft.graph.gds.procedures import gds_procedures
+
+__all__ = ["TaskRunner", "engine_with_tasks"]
+
+
+# The interval at which a waiting statement checks its deadline.
+POLL_SECONDS = 0.05
+# How much less of a contended processor a task gets than a server: nice(2).
+NICENESS = 10
+_PROGRESS = struct.Struct("d")
+
+
+class TaskRunner:
+    """Runs graph algorithms: in this process up to ``work_here`` steps, else as Ray tasks.
+
+    It is a ``Runner`` (``graph/algorithms/catalogue.py``). Thread-safe.
+    """
+
+    def __init__(self, work_here: float = limits.ALGORITHM_STEPS_HERE) -> None:
+        self._work_here = work_here
+        self._free = threading.BoundedSemaphore(limits.ALGORITHM_TASKS_MAX)
+
+    def __call__(self, job: Job, budget: Budget) -> dict[str, Any]:
+        """Run an algorithm's job, here or as a task, and return its result.
+
+        Raises:
+            GraphError: what the algorithm raises; LimitError also if too many run already, or
+                the task's process ended.
+        """
+        if job.work <= self._work_here:
+            return run_here(job, budget)
+        if not self._free.acquire(blocking=False):
+            raise LimitError(
+                f"{limits.ALGORITHM_TASKS_MAX} graph algorithms are running on this server, which"
+                " is as many as it takes. Try again when one has ended."
+            )
+        try:
+            with _progress_file() as path:
+                return self._run_away(job, budget, path)
+        finally:
+            self._free.release()
+
+    def _run_away(self, job: Job, budget: Budget, progress_path: str) -> dict[str, Any]:
+        node = ray.get_runtime_context().get_node_id()
+        task: Any = ray.remote(_run)
+        try:
+            result = task.options(
+                # Otherwise the task would wait for ever on a node whose CPUs are all reserved.
+                num_cpus=0,
+                max_retries=0,
+                scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False),
+            ).remote(ray.put(job), budget.left_bytes, progress_path)
+            try:
+                while not ray.wait([result], timeout=POLL_SECONDS)[0]:
+                    budget.check()
+                    with suppress(OSError, struct.error), open(progress_path, "rb") as file:
+                        (budget.progress,) = _PROGRESS.unpack(file.read())
+            except BaseException:
+                ray.cancel(result, force=True)
+                raise
+            outcome = ray.get(result)
+        except RayError as error:
+            log.warning("an algorithm's task failed", algorithm=job.algorithm, error=repr(error))
+            raise LimitError(
+                f"The process that ran {job.algorithm} ended before it had a result, "
+                "probably because memory ran out. Nothing was done."
+            ) from error
+        if isinstance(outcome, GraphError):
+            raise outcome
+        columns, used_bytes = outcome
+        budget.charge(used_bytes)
+        return dict(columns)
+
+
+def engine_with_tasks() -> NewEngine:
+    """Make a factory of engines whose graph algorithms share one ``TaskRunner``."""
+    runner = TaskRunner()
+    algorithms = {**algorithm_procedures(runner), **gds_procedures(runner)}
+    return lambda own, functions, load: Engine({**algorithms, **own}, functions, load)
+
+
+@contextmanager
+def _progress_file() -> Iterator[str]:
+    """The path of an empty temporary file. Without a place for one, a task shows no progress."""
+    try:
+        handle, path = tempfile.mkstemp(prefix="rayft-progress-")
+    except OSError:
+        yield ""
+        return
+    os.close(handle)
+    try:
+        yield path
+    finally:
+        with suppress(OSError):
+            os.unlink(path)
+
+
+def _run(
+    job: Job, memory_bytes_max: int, progress_path: str = ""
+) -> tuple[Mapping[str, Any], int] | GraphError:
+    """Run a job inside the Ray task; return its result and memory use, or the client's error.
+
+    The work is done in a thread, because a process that has lowered its priority may not raise it
+    again, and Ray may use the process for a server next.
+    """
+    budget = Budget(QueryLimits(memory_bytes_max=max(memory_bytes_max, 1)))
+    with ThreadPoolExecutor(1, initializer=_lower_priority) as pool:
+        running = pool.submit(_run_in_thread, job, budget)
+        while wait([running], 4 * POLL_SECONDS).not_done:
+            with suppress(OSError), open(progress_path, "r+b") as file:
+                file.write(_PROGRESS.pack(budget.progress))
+        return running.result()
+
+
+def _run_in_thread(job: Job, budget: Budget) -> tuple[Mapping[str, Any], int] | GraphError:
+    try:
+        return run_here(job, budget), budget.used_bytes
+    except GraphError as error:
+        return error
+
+
+def _lower_priority() -> None:
+    """Lower the calling thread's priority. Only Linux can do so; a refusal is ignored."""
+    try:
+        os.setpriority(os.PRIO_PROCESS, threading.get_native_id(), NICENESS)
+    except OSError:
+        pass

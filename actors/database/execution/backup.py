@@ -1,0 +1,196 @@
+"""Backups: databases as the bytes of a file, streamed to whoever asks.
+
+``BACKUP DATABASE`` is answered by the server behind the gateway that is asked, leader or not, with
+rows of bytes; one after another they are a backup file (``storage/backup_file.py``). It holds the
+database of its session. On ``system``, or if the session names no database, it holds all of them.
+
+With the parameter ``$contents`` (``backup_manifest.Wanted``), the file has a manifest with the
+denials on its databases, and on request all users and roles, or the branches.
+
+With the parameter ``$known``, the joined names of the blocks that the client has, the file lists
+the graphs' blocks, and only the others are sent. While the log has an older format, and on a server
+of an older release, the parameter has no effect.
+
+Graphs are roots, so nobody waits for a backup and a backup waits for nobody: it shows one moment,
+at which its bookmark had been applied, however long the client takes to fetch it. The rows are made
+as they are fetched. A backup lacks what belongs to the cluster: members, users' functions, and the
+outcomes of transactions.
+"""
+
+from __future__ import annotations
+
+import threading
+import weakref
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import partial
+
+from msgspec import ValidationError, convert, structs
+
+from rayft.actors.base import formats, limits
+from rayft.actors.database.auth.saved_access import denials_on, encode_access
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import FIRST, DatabaseRecord, Directory
+from rayft.actors.database.execution.context import RequestContext, Stage
+from rayft.actors.database.execution.database import open_graph
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import failure, no_room
+from rayft.actors.database.execution.results import Cursor
+from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.storage.backup_file import (
+    LogPlace,
+    in_pieces,
+    write_blocks,
+    write_databases,
+    write_graph,
+)
+from rayft.actors.database.storage.backup_manifest import Manifest, Wanted
+from rayft.actors.database.storage.packed_blocks import split_names
+from rayft.bolt import status as codes
+from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.errors import GraphError
+from rayft.graph.result import Batch, Result
+from rayft.graph.storage.store import Root
+from rayft.graph.values.temporal.values import date_time_of
+
+__all__ = ["Backups"]
+
+# The size of a row of a backup: large enough to be efficient, small enough for any driver.
+ROW_BYTES = 128 * 1024
+_P = PrivilegeAction
+
+
+def _rows(file: Iterable[bytes]) -> Iterator[Batch]:
+    """Cut the bytes of a backup file into rows."""
+    for row in in_pieces(file, ROW_BYTES):
+        yield 1, [[row]]
+
+
+@dataclass(frozen=True, slots=True)
+class _Selection:
+    """The databases of one backup, and what else the cluster had at that moment."""
+
+    cluster_id: str
+    directory: Directory
+    branches: tuple[DatabaseRecord, ...]  # of those databases
+    parent: DatabaseRecord | None  # if a branch was chosen
+    users: Users
+
+    def manifest(self, wanted: Wanted) -> Manifest:
+        users, guarded = self.users, [self.parent] if self.parent else list(self.directory)
+        return Manifest(
+            self.cluster_id,
+            wanted,
+            encode_access(users if wanted.users else denials_on(users, guarded)),
+            branches=self.branches if wanted.branches else (),
+            omitted_branches=() if wanted.branches else tuple(one.name for one in self.branches),
+            parent=self.parent,
+        )
+
+
+class Backups:
+    """The backups that clients of this server are fetching. Thread-safe."""
+
+    def __init__(self, executor: Executor) -> None:
+        self._executor = executor
+        self._lock = threading.Lock()
+        self._open: weakref.WeakSet[Iterator[Batch]] = weakref.WeakSet()
+
+    def begin(
+        self, context: RequestContext, place: LogPlace, log_format: int, past: Root | None = None
+    ) -> None:
+        """Take the committed graphs, or one's ``past`` state, and have a reader thread answer.
+
+        This runs in the state machine's thread, at the log position ``place``.
+        """
+        databases = self._executor.databases
+        directory, only, parent = databases.directory.without_branches(), "", None
+        if context.request.database and context.database is not databases.system:
+            only = context.database.name
+            parent = context.database.parent.record if context.database.parent else None
+            # A copy of a branch stands alone.
+            chosen = structs.replace(context.database.record, parent=None, parent_names=())
+            directory = Directory((chosen,), inherited=directory.inherited)
+        numbers = {record.number for record in directory}
+        branches = tuple(
+            b for b in databases.directory.branches if b.parent in numbers and not past
+        )
+        users = self._executor.guard.users
+        selection = _Selection(place.cluster_id, directory, branches, parent, users)
+        numbers.update(number for one in branches for number in (one.number, ~one.number))
+        found = map(databases.get, numbers)
+        graphs = {one.record.number: past or one.committed() for one in found if one is not None}
+        first = databases.directory.numbered(FIRST.number)
+        if first is not None and first.uuid:  # this id survives a restore into another cluster
+            place = replace(place, cluster_id=first.uuid.replace("-", ""))
+
+        def graph_of(record: DatabaseRecord) -> Root:
+            stored = graphs[record.number]
+            own = stored.fork() if isinstance(stored, Root) else stored
+            root = open_graph(record, own, unfilled_index)
+            root.changes = root.changes.without_transactions()
+            return root
+
+        # Clients of earlier releases name no database, and read only the format of one graph.
+        is_one_graph = first is not None and len(directory) == 1 and not context.request.database
+
+        def file(created: str) -> Iterator[bytes]:
+            known = self._executor.parameters(context).get("known")
+            wanted = self._wanted(context, log_format)
+            manifest = None if wanted is None else selection.manifest(wanted)
+            if isinstance(known, bytes | bytearray) and log_format >= formats.CHECKPOINTS:
+                names = set(split_names(bytes(known)))
+                return write_blocks(
+                    directory, graph_of, place, created, only, names, manifest, log_format
+                )
+            if (is_one_graph and manifest is None) or log_format < formats.DATABASES:
+                return write_graph(graph_of(directory.default), place, created)
+            return write_databases(directory, graph_of, place, created, only, manifest)
+
+        self._executor.scheduler.long(
+            partial(self._first_reply, directory, bool(only), file, place), context
+        )
+
+    def _wanted(self, context: RequestContext, log_format: int) -> Wanted | None:
+        """What the client asks for; None if the backup gets no manifest. Raises ``GraphError``."""
+        try:
+            given = self._executor.parameters(context).get("contents")
+            wanted = None if given is None else convert(given, Wanted)
+        except ValidationError as error:
+            text = f"$contents is not valid: {error}. Nothing was done."
+            raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR) from None
+        if wanted and wanted.users:  # as for SHOW USERS AS COMMANDS, which has the hashes, too
+            for action in (_P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE):
+                self._executor.guard.require(context.request, action)
+        if wanted and (wanted.users or wanted.branches):
+            formats.require(formats.BACKUP_MANIFESTS, log_format, "A backup of users or branches")
+        return wanted if log_format >= formats.BACKUP_MANIFESTS else None
+
+    def _first_reply(
+        self,
+        directory: Directory,
+        is_chosen: bool,
+        file: Callable[[str], Iterator[bytes]],
+        place: LogPlace,
+        context: RequestContext,
+    ) -> Reply:
+        executor = self._executor
+        try:
+            if not is_chosen:
+                executor.guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
+                for record in directory:  # nothing may be hidden from the user in any of them
+                    executor.guard.check_access(context.request, record)
+            rows = _rows(file(date_time_of(executor.runtime.now()).iso_format()))
+            with self._lock:
+                if len(self._open) >= limits.BACKUPS_MAX:
+                    raise no_room(
+                        f"This server is already making {limits.BACKUPS_MAX} backups. Wait for one "
+                        "to end, or ask another server."
+                    )
+                self._open.add(rows)
+            cursor = Cursor(context, Result(("part",), rows, "r"), place.index)
+            cursor.transaction.stage = Stage.RUNNING
+            return executor.answer(cursor)
+        except Exception as error:
+            return failure(context.request, error)

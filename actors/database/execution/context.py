@@ -1,0 +1,164 @@
+"""The context of a request within a server, and the transaction that it belongs to."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from enum import Enum
+from math import inf
+from typing import Any, TypeVar
+
+from msgspec import Struct, field
+
+from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.isolation.recording import Recording
+from rayft.actors.database.execution.needs import Demand
+from rayft.actors.database.execution.reader_pool import checkpoint
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Request, Statement
+from rayft.actors.database.statements.transaction_rows import transaction_name
+from rayft.graph.engine import Prepared, Result, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys
+from rayft.graph.values.temporal.values import Moment
+
+__all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage", "Unanswered"]
+
+Kind = TypeVar("Kind", bound=Request)
+UNBOUND = -1
+
+
+class Stage(Enum):
+    """How far a transaction has come. The values are those of SHOW TRANSACTIONS."""
+
+    WAITING = "Blocked"  # for a majority, a log index, a lock, or its turn
+    RUNNING = "Running"
+    EXECUTED = "Closing"  # its writes are being replicated, or have been
+
+
+class OpenTransaction(Struct, eq=False):
+    """A client's transaction, from its first request until its end is answered.
+
+    An autocommit transaction has one statement, and ends with the last row of its result.
+    """
+
+    gateway: int
+    request: Request  # the request that began the transaction, which has its id
+    database: Database
+    began_at: float
+    deadline: float
+    used_at: float
+    autocommit: bool = True
+    may_write: bool = False  # it is explicit, and has write access
+    idempotency_key: bytes = b""
+    stage: Stage = Stage.WAITING
+    running: Request | None = None  # its request that is not answered yet
+    # Makes the error for its client once it is aborted. Any thread may set it.
+    aborted: Callable[[], GraphError] | None = None
+    view: View | None = None  # the state that it reads
+    position: Position | None = None  # if it reads the past
+    present: Root | None = None  # then, the graph as it was when the transaction began
+    work: Transaction | None = None  # runs its statements, and holds their writes
+    recording: Recording | None = None  # if it may write
+    statements: int = 0  # how many were answered
+    has_locks: bool = False  # it may hold some, or wait for some
+    has_outside_effects: bool = False  # it has read a file, or called a user's function
+    commit_refreshes: int = 0  # how often its COMMIT has met a conflict
+    unwritten: bool = False  # its gateway was told that there is nothing to commit
+    # The rights used so far, which COMMIT checks again.
+    rights: set[Demand] = field(default_factory=set)
+    cursors: set[int] = field(default_factory=set)
+    peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
+    parameters_loan: object = None  # of the memory that its last large request takes
+    job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
+    began: Moment | None = None  # its time of day, once it has started on a view
+    # Is called when it is aborted or closed, while a reader has a part in it (``readers/``).
+    on_end: Callable[[OpenTransaction], None] | None = None
+    mutex: threading.RLock = field(default_factory=threading.RLock)  # held while a statement runs
+
+    @property
+    def name(self) -> str:
+        """The transaction id that clients see."""
+        return transaction_name(self.gateway, self.request.id)
+
+    @property
+    def idle_since(self) -> float:
+        return self.used_at if self.running is None else inf
+
+    @property
+    def database_name(self) -> str:
+        """The name by which clients know the graph that the transaction uses."""
+        name = self.database.record.name
+        return name if self.position is None else self.position.in_database(name)
+
+    def needs_log(self) -> bool:
+        """Whether committing the transaction may take a log entry."""
+        if not self.may_write:
+            return self.autocommit
+        work = self.work
+        return work is None or bool(self.idempotency_key) or not work.write_set.empty
+
+    def is_aborted(self) -> bool:
+        """Whether the transaction was aborted before its writes were executed."""
+        return self.aborted is not None and self.stage is not Stage.EXECUTED
+
+    def should_stop(self) -> bool:
+        """Let other statements take a turn, and return whether the transaction is aborted."""
+        checkpoint()
+        return self.aborted is not None and self.stage is not Stage.EXECUTED
+
+    def check_not_aborted(self) -> None:
+        if self.aborted is not None and self.stage is not Stage.EXECUTED:
+            raise self.aborted()
+
+
+class Unanswered(Struct):
+    """A statement that has written, and is answered once it has its locks (``refreshing.py``)."""
+
+    result: Result | None  # None for a COMMIT
+    entities: ConflictKeys
+    unique: ConflictKeys
+    must_move: bool = False  # to the newest state, whatever the keys say
+    is_locked: bool = False  # or it will be when it is resumed
+    has_waited: bool = False  # for writes that were not committed yet
+
+
+class RequestContext(Struct, eq=False):
+    """A request with its gateway, its database and its deadline.
+
+    Times are seconds of ``Runtime.clock``.
+    """
+
+    gateway: int
+    request: Request
+    database: Database
+    received: float
+    deadline: float
+    statement: Statement | None = None
+    transaction: OpenTransaction | None = None
+    prepared: Prepared | None = None
+    parameters: dict[str, Any] = field(default_factory=dict)
+    # Continues a request that has waited for a view (``reading.py``), in any thread.
+    on_view: Callable[[RequestContext, View], None] | None = None
+    # Set for a batch of CALL { } IN TRANSACTIONS. It receives the reply in place of the client, and
+    # finds the batch's result in ``result``.
+    on_reply: Callable[[RequestContext, Reply], None] | None = None
+    result: Result | None = None
+    # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
+    # None if the database is final, or the request names none.
+    bound_in: int | None = None
+    position: Position | None = None  # if the request names a state of its database's past
+    unanswered: Unanswered | None = None
+    moves: int = 0  # of its transaction to newer states, since it has last waited for a lock
+    run_seconds: float = 0.0  # in the engine; the rest of a request's time is waiting
+
+    def request_as(self, kind: type[Kind]) -> Kind:
+        """Return the request, asserting that it is an instance of ``kind``."""
+        assert isinstance(self.request, kind), "the dispatcher sorts requests by their kinds"
+        return self.request
+
+    def reply(self, status: Status = Status.DONE, index: int = 0, body: bytes = b"") -> Reply:
+        """Make a reply to this request."""
+        return Reply(self.request.id, status, index, body=body)

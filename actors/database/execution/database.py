@@ -1,0 +1,709 @@
+"""The databases of a server: each is one graph, and all that belongs to it here.
+
+Writes are applied to the *head*. Readers get a *view*, which has committed entries only and never
+changes. On a follower both have the same contents, and a view is forked off when a reader asks. On
+the leader the head runs ahead: each batch of writes makes a new *version*, which becomes the view
+when its log entry is committed.
+
+An idle database costs one small object. Its graph is opened at its first use, a leader prepares it
+for writes at its first use in the term, and housekeeping visits only those that were written. Where
+many are open, small ones that are not in use are closed again once a checkpoint has them.
+
+A branch begins as a fork of its parent's view. It keeps a second fork as its *base*, for diffs and
+merges. The base is a ``Database`` that no directory lists, so checkpoints treat it like any other.
+Idle branches and bases are closed at any size, since they share with others what is slow to open.
+
+A database is *suspended* on a server that could not apply an entry to it, because a block is
+damaged. Its graph cannot be opened there until it is rebuilt (``server/repair/``) or restored.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from bisect import bisect
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from functools import cached_property, partial
+from itertools import chain, islice
+from math import inf
+
+from msgspec import Struct, structs
+
+from rayft.actors.base import limits
+from rayft.actors.database.databases.directory import (
+    FIRST,
+    SYSTEM,
+    DatabaseRecord,
+    Directory,
+    DirectoryChange,
+    not_found,
+)
+from rayft.actors.database.databases.quota import Quota
+from rayft.actors.database.execution.isolation.conflicts import ConflictLog
+from rayft.actors.database.execution.isolation.locks import WriteLocks
+from rayft.actors.database.past.past import database_of
+from rayft.actors.database.past.pasts import Pasts
+from rayft.actors.database.past.shelf import FIRST_NUMBER
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.roots import ChangedRoots, Roots, StoredRoot, StoredRoots, opened
+from rayft.actors.database.storage.uploaded_blocks import UPLOAD
+from rayft.bolt import status as codes
+from rayft.graph.branches.sharing import borrowed_index, unfilled_index
+from rayft.graph.engine import Engine
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.stored.roots import Lender
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.writes.compaction import adopt_pieces, compact, is_mostly_garbage
+from rayft.graph.storage.writes.growth import data_bytes
+
+__all__ = ["READ_ONLY", "Database", "Databases", "View", "open_graph", "owner_of"]
+
+READ_ONLY = "Neo.ClientError.General.WriteOnReadOnlyAccessDatabase"
+# Databases in each comparison of digests besides those that were written.
+_IDLE_COMPARED = 15
+# Written databases in each comparison that have been closed, so that all servers must open them.
+_CLOSED_COMPARED = 4
+# Databases that one round of housekeeping looks at to close them.
+_CLOSED_AT_ONCE_MAX = 500
+# Related graphs that a branch is compared with, before it builds an index of its own.
+_LENDERS_MAX = 8
+
+
+class View(Struct, frozen=True):
+    """The committed graph as of log index ``index``. Any thread may read it."""
+
+    root: Root
+    index: int
+    # The other fields are set on a leader only.
+    term: int = 0
+    version: int = 0
+    ids: IdAllocator | None = None
+
+
+def open_graph(
+    record: DatabaseRecord, stored: Root | StoredRoot | None, lend: Lender | None = None
+) -> Root:
+    """Open a database's graph, or make the empty one if nothing is stored."""
+    root = Root.empty() if stored is None else opened(stored, lend)
+    if stored is None and record.capture != OFF:
+        branch = int(record.uuid[:8], 16)
+        root.changes = root.changes.set(LogSettings(record.capture, "", branch))
+    root.database = record.uuid
+    return root
+
+
+def owner_of(graph: int) -> int:
+    """The number of the database whose graph, base or past state has this number, or ``UPLOAD``."""
+    if graph <= FIRST_NUMBER:
+        return database_of(graph)
+    return graph if graph == UPLOAD else max(graph, ~graph)
+
+
+def _used_ids(root: Root) -> int:
+    return root.next_node_id + root.next_relationship_id
+
+
+class _Unreadable(Struct):
+    """Stands for the stored graph of a suspended database, which lacks writes."""
+
+    error: Callable[[], DamageError]
+
+    def open(self, lend: Lender | None = None) -> Root:
+        raise self.error()
+
+
+class Database:
+    """A server's graph with its head, committed view, locks and conflict log.
+
+    Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``,
+    ``engine`` and ``locks``, and look up ``conflicts`` and ``unique_keys``.
+    """
+
+    version = 0  # of the head
+    view_version = 0
+    swept_version = 0  # the view's version when old conflict keys were last forgotten
+    leader_view: View | None = None  # the newest view, once this leader has used the database
+    ids: IdAllocator | None = None  # likewise; a parent and its branches have the same one
+    parent: Database | None = None  # of a branch
+    base: Database | None = None  # likewise; its number is the branch's with all bits inverted
+    # The first node id and relationship id that no branch of this database has ever committed.
+    branch_ids = (0, 0)
+    dropped = False
+    is_suspended = False
+    used_at = -inf  # when a request last named the database
+    newest_file = inf  # the head reads from no block file with a higher number
+    # Only a leader's transactions take locks and conflict. ``lead`` replaces these empty ones.
+    conflicts = ConflictLog()
+    unique_keys = ConflictLog()
+    locks = WriteLocks()
+    _view: Root | None = None
+    _quota: Quota | None = None  # of this leader's term
+    _term_ids: IdAllocator | None = None  # ``ids``, which branches go on using after ``close``
+    _opened_ids = 0  # that the graph had used when it was last opened
+    _own: StoredRoot | None = None  # the graph to open, if it is not that in ``Databases.stored``
+    _indexes: Mapping[str, Index] | None = None  # those that the graph had when it was closed
+
+    def __init__(self, record: DatabaseRecord, databases: Databases) -> None:
+        self.record = record
+        self._databases = databases
+
+    @property
+    def name(self) -> str:
+        return self.record.name
+
+    @property
+    def engine(self) -> Engine:
+        """The engine for the database's default language. Databases share engines and plans."""
+        return self._databases.engines(self.record.language)
+
+    @cached_property
+    def head(self) -> Root:
+        """The graph with all writes so far. Its first use opens or creates the graph."""
+        root = open_graph(self.record, self._stored(), self._borrow_index)
+        self._databases.open[self], self._indexes = None, None
+        self._opened_ids = _used_ids(root)
+        return root
+
+    def _stored(self) -> StoredRoot | None:
+        """The graph to open; None for an empty one."""
+        if self.is_suspended:
+            return _Unreadable(partial(self._databases.damage_error, self.record.number))
+        return self._own or self._databases.stored.get(self.record.number)
+
+    def _borrow_index(self, root: Root, info: IndexInfo) -> Index | None:
+        """Let a branch that is being opened have its index again, or share a relative's."""
+        if self._indexes is not None and (kept := self._indexes.get(info.name)) is not None:
+            return kept
+        with suppress(DamageError):  # the parent's damage need not be the branch's
+            lenders = islice(self._lenders(info), _LENDERS_MAX)
+            return next(filter(None, (borrowed_index(*lender, root) for lender in lenders)), None)
+        return None
+
+    def _lenders(self, info: IndexInfo) -> Iterator[tuple[Index, Root]]:
+        """Yield an index of a branch's parent, then each one of its siblings, with their graphs."""
+        if self.parent is None:
+            return
+
+        def fits(index: Index) -> bool:
+            return index.info == info and index.failure is None
+
+        head = self.parent.head
+        yield from ((index, head) for index in filter(fits, head.schema.shared))
+        numbers = [
+            each.number for each in self._databases.directory.branches_of(self.parent.record)
+        ]
+        numbers.sort(key=lambda number: abs(number - self.record.number))  # of a like age first
+        offered = set[Index]()
+        for sibling in filter(None, map(self._databases.get, numbers)):
+            for index in filter(fits, sibling.held_indexes() - offered):
+                offered.add(index)
+                yield index, sibling.recent_root()
+
+    def held_indexes(self) -> set[Index]:
+        """The indexes that the database has in memory, also if it is closed. Any thread may ask."""
+        head = self.__dict__.get("head")
+        return set((self._indexes or {}).values() if head is None else head.schema.shared)
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the graph is in memory, so that ``head`` costs nothing."""
+        return "head" in self.__dict__
+
+    def view(self) -> Root:
+        """The root of the committed graph."""
+        if self._view is None:
+            self._view = self.head.fork()
+        return self._view
+
+    def recent_root(self) -> Root:
+        """A recent state of the graph, which must not be searched. Any thread may ask."""
+        stored = None if self.is_open else self._stored()
+        return self.__dict__.get("head") or opened(
+            stored or self._stored() or Root.empty(), unfilled_index
+        )
+
+    def set_changed(self) -> None:
+        """Record that no checkpoint has the committed graph, which is open."""
+        self._own = None
+        if not self.dropped:
+            self._databases.unsaved[self.record.number] = self
+
+    def close(self) -> bool:
+        """Let go of a branch or a small graph that a checkpoint has; return whether it could.
+
+        A transaction that has begun with it just now will conflict at its COMMIT.
+        """
+        if self.record.number in self._databases.unsaved or self.version != self.view_version:
+            return False
+        if not self.record.is_branch and data_bytes(self.head) > limits.CLOSED_DATABASE_BYTES_MAX:
+            return False
+        indexes = None if self.parent is None else self.head.schema.indexes
+        self.replace_graph(None)
+        self._indexes = indexes  # no checkpoint has their contents
+        return True
+
+    def committed(self) -> Root | StoredRoot | None:
+        """The committed graph without opening it; None if the database was never used."""
+        return self.view() if self.is_open else self._stored()
+
+    def to_save(self) -> Root | StoredRoot:
+        """The committed graph for a checkpoint: the same object for as long as it is unchanged."""
+        return self._own or self.view()
+
+    def set_saved(self) -> None:
+        """Record that ``Databases.stored`` has the committed graph."""
+        self._own = None
+        self._databases.unsaved.pop(self.record.number, None)
+
+    def reset(self, record: DatabaseRecord, root: Root | StoredRoot | None = None) -> None:
+        """Begin anew with ``root``, or else with the graph that ``Databases.stored`` has."""
+        self.record, self._view, self.newest_file = record, None, inf
+        self._indexes, self.is_suspended = None, False
+        self._databases.suspended.discard(record.number)
+        self.set_saved()
+        self.__dict__.pop("head", None)
+        self._databases.open.pop(self, None)
+        if root is not None:
+            self.set_changed()
+        if isinstance(root, Root):
+            self.head = open_graph(record, root)
+            self._databases.open[self] = None
+        else:
+            self._own = root
+
+    def replace_graph(self, root: Root | StoredRoot | None) -> None:
+        """Do as ``reset`` while the server serves. Open transactions will conflict at COMMIT."""
+        self.leader_view = self.ids = None
+        self.conflicts, self.unique_keys = Database.conflicts, Database.unique_keys
+        self.reset(self.record, root)
+
+    def skip(self, write_set: WriteSet) -> None:
+        """Note the ids that a suspended branch would have taken, which its parent must not use."""
+        ids = Root.empty()
+        for created in write_set:
+            if isinstance(created, CreateNodes):
+                ids.next_node_id = max(ids.next_node_id, int(created.ids.max(initial=-1)) + 1)
+            elif isinstance(created, CreateRelationships):
+                last = int(created.ids.max(initial=-1))
+                ids.next_relationship_id = max(ids.next_relationship_id, last + 1)
+        assert self.parent is not None
+        self.parent.note_branch_ids(ids)
+
+    def drop(self) -> None:
+        """Remove the graph from later checkpoints. Transactions that have it may still read it."""
+        self._own = self._stored()
+        self.dropped, self.leader_view = True, None
+        self._databases.suspended.discard(self.record.number)
+        self._databases.open.pop(self, None)
+        self._databases.unsaved[self.record.number] = None
+        if self.base is not None:
+            self.base.drop()
+
+    def scoped(self, idempotency_key: bytes) -> bytes:
+        """The form of a client's key in the table of outcomes, which all databases share."""
+        number = self.record.key_scope or self.record.number
+        if not (number and idempotency_key):
+            return idempotency_key
+        digest = hashlib.blake2b(b"%d:%b" % (number, idempotency_key), digest_size=16).digest()
+        return b"\xff" + digest  # keys are UTF-8, which never has this byte
+
+    # ----------------------------------------------------------------- states
+
+    def unavailable(self) -> GraphError:
+        """The error for a request to a database that is dropped or stopped."""
+        state = "has been dropped or replaced"
+        if not self.dropped:
+            state = f"is stopped. START DATABASE `{self.name}` starts it"
+        return GraphError(
+            f"The database '{self.name}' {state}. Nothing was done.",
+            code=codes.DATABASE_UNAVAILABLE,
+        )
+
+    @property
+    def is_available(self) -> bool:
+        return self.record.online and not self.dropped
+
+    def check_writable(self) -> None:
+        """Raise ``GraphError`` if the database is dropped, stopped or read-only."""
+        if not self.is_available:
+            raise self.unavailable()
+        self.check_not_read_only()
+
+    def check_not_read_only(self) -> None:
+        if self.record is SYSTEM:
+            text = "The database 'system' has no graph. Write to another one. Nothing was done."
+            raise GraphError(text, code=codes.UNSUPPORTED_COMMAND)
+        if self.record.read_only:
+            raise GraphError(
+                f"The database '{self.name}' is read-only. ALTER DATABASE `{self.name}` SET ACCESS "
+                "READ WRITE allows writes again. Nothing was done.",
+                code=READ_ONLY,
+            )
+
+    def check_without_branches(self, action: str) -> None:
+        """Raise ``GraphError`` if the database is a branch or has one, and so shares its ids."""
+        if self.record.is_branch:
+            problem = f"'{self.name}' is a branch, and so cannot {action}"
+        elif self._databases.directory.branches_of(self.record):
+            problem = (
+                f"The database '{self.name}' has branches, and so cannot {action}. Drop them "
+                "first; SHOW BRANCHES lists them"
+            )
+        else:
+            return
+        raise GraphError(f"{problem}. Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR)
+
+    def check_size(self, root: Root, write_sets: Sequence[WriteSet] | None = None) -> None:
+        """Raise ``GraphError`` if write sets, or else a whole new graph, exceed the memoryLimit."""
+        self._quota = self._quota or Quota()
+        self._quota.check(self.record, root, write_sets)
+
+    # ----------------------------------------------------------------- the graph
+
+    def apply(self, write_set: WriteSet, encoded: bytes) -> None:
+        """Apply a write set to the head, and enter it into the change log."""
+        self.head.apply(write_set)
+        self.head.changes = self.head.changes.applied(write_set, encoded)
+
+    def gains_by_compacting(self, root: Root) -> bool:
+        """Whether to compact one of this database's roots. A branch would copy what it shares."""
+        return not self.record.is_branch or (self.base is not None and is_mostly_garbage(root))
+
+    def compact(self, thorough: bool, goes_on: Callable[[], bool]) -> bool:
+        """Compact the head (``compaction.py``); return whether that freed memory."""
+        if not compact(self.head, thorough=thorough, goes_on=goes_on):
+            return False
+        self.set_changed()
+        self._show_head()
+        return True
+
+    def adopt_pieces(self, start: Root, equal: Root) -> None:
+        """Take from ``equal`` the pieces that have not been written since ``start``."""
+        adopt_pieces(self.head, start, equal)
+        self._show_head()
+
+    def take_turn_to_reopen(self) -> bool:
+        """Whether so much of the open graph is new that it pays to open it again from its files.
+
+        The count begins anew if so. An idle branch is closed instead.
+        """
+        head = self.head
+        new = _used_ids(head) - self._opened_ids
+        least = max(limits.REOPENED_IDS_MIN, (head.node_count + head.relationship_count) // 2)
+        if new < least or self.record.is_branch:
+            return False
+        self._opened_ids += new
+        return True
+
+    def _show_head(self) -> None:
+        """Let the view have the head's pieces, whose contents are the same."""
+        if self.version == self.view_version:  # otherwise the next commit replaces the view
+            self._view = None if self.ids is None else self.head.fork()
+            if self.leader_view is not None:
+                self.leader_view = structs.replace(self.leader_view, root=self.view())
+
+    def set_view_to_head(self) -> None:
+        """Make the head the committed view."""
+        self._view = None
+
+    def set_view(self, root: Root, version: int, index: int, term: int) -> None:
+        """Make a version that this leader has produced the committed view, as of ``index``."""
+        self._view, self.view_version = root, version
+        self.leader_view = View(root, index, term, version, self.ids)
+
+    def note_branch_ids(self, root: Root) -> None:
+        """Raise ``branch_ids`` beyond the ids in a committed root of one of the branches."""
+        nodes, relationships = self.branch_ids
+        self._databases.branched[self] = None
+        self.branch_ids = (
+            max(nodes, root.next_node_id),
+            max(relationships, root.next_relationship_id),
+        )
+
+    def lead(self, index: int, term: int) -> None:
+        """Begin to execute writes as the leader. Transactions of earlier terms will conflict.
+
+        The parent of a branch must lead already.
+        """
+        ids = (self.parent or self)._term_ids or IdAllocator(*self.branch_ids)
+        ids.skip_to(self.head.next_node_id, self.head.next_relationship_id)
+        self._term_ids = ids
+        if self.locks is Database.locks:
+            self.locks = WriteLocks()
+        if self.conflicts is Database.conflicts:
+            self.conflicts, self.unique_keys = ConflictLog(), ConflictLog()
+        self.version += 1
+        self.conflicts.forget(self.version)
+        self.ids = ids
+        self.set_view(self.view(), self.version, index, term)
+
+    def follow(self) -> None:
+        """Stop executing writes as the leader, and drop those that are not committed."""
+        if self.version != self.view_version:
+            self.head, self.view_version = self.view().fork(), self.version
+        self.leader_view = self.ids = self._term_ids = self._quota = None
+
+
+class Databases:
+    """All databases of a server, as the committed directory lists them.
+
+    Only the state machine's thread changes it. Any thread may look up a database.
+    """
+
+    engines: Callable[[int], Engine]  # by default language; ``Executor.set_functions`` sets it
+
+    def __init__(self) -> None:
+        self.directory = Directory()
+        self.system = Database(SYSTEM, self)  # always empty
+        self._by_number = {FIRST.number: Database(FIRST, self)}
+        self._by_name: dict[str, Database] = {}  # a cache, replaced after the directory
+        self.stored: Mapping[int, StoredRoot] = {}  # the graphs of the newest checkpoint
+        # The databases whose graphs differ from those, by number; None for one that is dropped.
+        self.unsaved: dict[int, Database | None] = {}
+        self.pasts = Pasts()
+        self.suspended: set[int] = set()
+        self.damage_error: Callable[[int], DamageError] = lambda _: DamageError(
+            "This database is damaged."
+        )
+        self.restored_count = 0
+        self.open: dict[Database, None] = {}  # an ordered set
+        self.branched: dict[Database, None] = {}  # likewise, those that have had branches
+        # Ordered sets of the databases that were written, each emptied by one periodic job.
+        self.uncompacted: dict[Database, None] = {}
+        self.uncompared: dict[Database, None] = {}
+        self.unswept: dict[Database, None] = {}
+        self._last_compared = 0
+
+    def __iter__(self) -> Iterator[Database]:
+        return iter(list(self._by_number.values()))
+
+    @property
+    def default(self) -> Database:
+        return self.named(FIRST.name)
+
+    @property
+    def dropped_count(self) -> int:
+        """A number that rises whenever a database or a part of a past is given up."""
+        return self.directory.dropped_count + self.pasts.shelf.removed_count + self.restored_count
+
+    def get(self, number: int) -> Database | None:
+        """The database with a number, or the base of a branch."""
+        if number >= 0:
+            return self._by_number.get(number)
+        branch = self._by_number.get(~number)
+        return branch and branch.base
+
+    def named(self, name: str) -> Database:
+        """The database with a name or alias. Raises ``GraphError`` if there is none."""
+        found = self._by_name
+        if (database := found.get(name)) is not None:
+            return database
+        while (record := self.directory.named(name)) is not None:
+            if (database := self._by_number.get(record.number)) is not None:
+                if name in record.names:
+                    found[name] = database
+                return database  # otherwise it was dropped just now, and the directory is newer
+        if name.lower() == SYSTEM.name:
+            return self.system
+        raise not_found(name)
+
+    def written(self, database: Database, root: Root) -> None:
+        """Record that ``root`` is a database's committed graph after a write."""
+        self.uncompacted[database] = self.uncompared[database] = self.unswept[database] = None
+        database.set_changed()
+        if database.parent is not None:
+            database.parent.note_branch_ids(root)
+        self._describe(database, root.database, root.changes.mode)
+
+    def _describe(self, database: Database, uuid: str, capture: str) -> None:
+        """Repeat these two in the directory, so that SHOW DATABASES need not open any graph."""
+        record = database.record
+        if uuid != record.uuid or capture != record.capture:
+            record = structs.replace(record, uuid=uuid, capture=capture)
+            database.record = record
+            self.directory = self.directory.changed(DirectoryChange((record,)))
+
+    def forget_conflicts(self, oldest: Mapping[Database, int]) -> None:
+        """Forget the conflict keys from before the ``oldest`` versions that writers still read."""
+        for database in list(self.unswept):
+            # A transaction that another thread begins just now may have the view of the last call.
+            version = min(database.swept_version, oldest.get(database, database.swept_version))
+            database.swept_version = database.view_version
+            if database.conflicts is not Database.conflicts:
+                database.conflicts.forget(version)
+                database.unique_keys.forget(version)
+            if version == database.view_version:
+                del self.unswept[database]
+
+    def suspend(self, database: Database) -> None:
+        """Give up a database's state in memory, and its past. Checkpoints keep its stored graph."""
+        for one in filter(None, (database, database.base)):
+            one.replace_graph(None)
+            one.is_suspended = True
+            self.unswept.pop(one, None)
+        self.suspended.add(database.record.number)
+        self.pasts.end(database.record.number)
+
+    def suspend_without_past(self) -> None:
+        """Suspend the databases whose pasts could not be loaded."""
+        for number in sorted(self.pasts.damaged):
+            self.suspend(self._by_number[number])
+
+    def take_over(self, database: Database, other: Database, pasts: Pasts) -> None:
+        """Give a database the graphs and the past of ``other``, which has applied the same log."""
+        self._describe(database, other.record.uuid, other.record.capture)
+        for own, theirs in ((database.base, other.base), (database, other)):
+            if own is not None and theirs is not None:
+                root = theirs.committed() or theirs.head
+                own.replace_graph(root.fork() if isinstance(root, Root) else root)
+        if database.parent is not None and other.parent is not None:
+            (a, b), (c, d) = database.parent.branch_ids, other.parent.branch_ids
+            database.parent.branch_ids = max(a, c), max(b, d)
+            self.branched[database.parent] = None
+        self.pasts.take_over(database.record.number, pasts)
+        self.uncompared[database] = None
+
+    def close_idle(self, now: float, in_use: Collection[Database]) -> int:
+        """Close some idle databases if many are open, and return how many."""
+        closed, default = 0, self.default
+        surplus = min(len(self.open) - limits.OPEN_DATABASES_MIN, _CLOSED_AT_ONCE_MAX)
+        for database in list(islice(self.open, max(surplus, 0))):
+            is_idle = now - database.used_at >= limits.DATABASE_IDLE_SECONDS
+            is_kept = database in in_use or database is default or database is self.system
+            if is_idle and not is_kept and database.close():
+                closed += 1
+            else:
+                self.open[database] = self.open.pop(database)  # to the end
+        return closed
+
+    def close_branches(self, now: float, in_use: Collection[Database], idle_seconds: float) -> int:
+        """Close the branches and bases that have been idle for so long, and return how many."""
+        closed = 0
+        for database in [one for one in self.open if one.record.is_branch]:
+            if database.record.number in self.unsaved:  # on a follower, no request shows its use
+                database.used_at = now
+            elif now - database.used_at >= idle_seconds and database not in in_use:
+                closed += database.close()
+        return closed
+
+    def to_compare(self, count: int) -> list[int]:
+        """The numbers of the databases for the next comparison of digests.
+
+        They are up to ``count`` of those written since their last comparison, the default one, and
+        a few other open ones in turn, so that damaged memory is found where nobody writes.
+        """
+        others = sorted(one.record.number for one in self.open if one.record.number >= 0)
+        start = bisect(others, self._last_compared)
+        others = (others[start:] + others[:start])[:_IDLE_COMPARED]
+        self._last_compared = others[-1] if others else 0
+        waiting = (one for one in self.open if one in self.uncompared)
+        oldest = list(islice(self.uncompared, count))
+        closed = [one for one in oldest if not one.is_open][:_CLOSED_COMPARED]
+        chosen = dict.fromkeys(chain(closed, (one for one in oldest if one.is_open), waiting))
+        written = [database.record.number for database in islice(chosen, count)]
+        return sorted({self.default.record.number, *written, *others} - {SYSTEM.number})
+
+    def compared(self, number: int) -> None:
+        """Record that all servers take the digest of a database now."""
+        if (database := self._by_number.get(number)) is not None:
+            self.uncompared.pop(database, None)
+
+    def change(
+        self, change: DirectoryChange, origin: Callable[[], Root | None] = lambda: None
+    ) -> None:
+        """Apply a committed change of the directory. ``origin`` gives a new branch's past state."""
+        stored = []
+        for record in change.stored:
+            database = self._by_number.get(record.number)
+            if database is None:
+                database = self._add(record)
+                try:
+                    self._fork(database, origin())
+                except DamageError:
+                    self.suspend(database)
+            now = database.record  # a write may have been committed since the leader decided
+            database.record = structs.replace(record, uuid=now.uuid, capture=now.capture)
+            stored.append(database.record)
+        directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
+        self._set_directory(directory, change.dropped)
+
+    def _add(self, record: DatabaseRecord) -> Database:
+        database = self._by_number[record.number] = Database(record, self)
+        if record.parent is not None:
+            database.parent = self._by_number[record.parent]
+            database.base = Database(structs.replace(record, number=~record.number), self)
+        return database
+
+    @staticmethod
+    def _fork(branch: Database, origin: Root | None) -> None:
+        """Give a new branch and its base ``origin``, or else its parent's committed graph."""
+        if branch.parent is not None and branch.base is not None:
+            # The base is stored first, so that its heaps are a beginning of the branch's.
+            for database in (branch.base, branch):
+                root = (origin or branch.parent.view()).fork()
+                root.changes = ChangeLog()  # those are the parent's
+                database.reset(database.record, root)
+                database.view()
+            # A leader also counts a batch that has changed nothing, which followers do not see.
+            branch.parent.note_branch_ids(branch.view())
+
+    def _set_directory(self, directory: Directory, dropped: Iterable[int]) -> None:
+        self.directory = directory
+        self._by_name = {}
+        for number in dropped:
+            if (database := self._by_number.pop(number, None)) is not None:
+                for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
+                    listed.pop(database, None)
+                database.drop()
+
+    def roots(self) -> ChangedRoots:
+        """The committed graphs by number. A database that was never written has none."""
+        changes = {n: None if one is None else one.to_save() for n, one in self.unsaved.items()}
+        return ChangedRoots(self.stored, {**changes, **self.pasts.shelf.changes})
+
+    def set_saved(self, roots: ChangedRoots, stored: StoredRoots) -> None:
+        """Record that a checkpoint of ``roots`` was written, and has the graphs ``stored``."""
+        if roots.stored is not self.stored:
+            return  # a snapshot from the leader has been restored meanwhile
+        self.stored = stored
+        self.pasts.shelf.set_saved(roots.changes, stored)
+        for number, root in roots.changes.items():
+            database = self.unsaved.get(number)
+            if database is None and root is None:
+                self.unsaved.pop(number, None)
+            elif database is not None and database.to_save() is root:
+                database.set_saved()
+
+    def branch_ids(self) -> list[tuple[int, int, int]]:
+        """The number of each database that has had branches, with its ``branch_ids``."""
+        return sorted((one.record.number, *one.branch_ids) for one in self.branched)
+
+    def restore(
+        self,
+        directory: Directory,
+        roots: Roots,
+        branch_ids: Iterable[Sequence[int]] = (),
+        suspended: Iterable[int] = (),
+    ) -> None:
+        """Take the databases of a snapshot or a backup."""
+        gone = [number for number in self._by_number if directory.numbered(number) is None]
+        for number in gone:
+            self._by_number[number].drop()  # while its graph is still stored
+        self.stored, own = (roots, {}) if isinstance(roots, StoredRoots) else ({}, roots)
+        self.pasts.shelf.restore(self.stored, own)
+        for record in directory:  # a parent comes before its branches
+            database = self._by_number.get(record.number) or self._add(record)
+            database.reset(record, own.get(record.number))
+            if database.base is not None:
+                database.base.reset(database.base.record, own.get(~record.number))
+        for number, nodes, relationships in branch_ids:
+            self._by_number[number].branch_ids = nodes, relationships
+            self.branched[self._by_number[number]] = None
+        self._set_directory(directory, gone)
+        self.pasts.restore(())
+        for number in suspended:
+            self.suspend(self._by_number[number])

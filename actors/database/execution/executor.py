@@ -1,0 +1,644 @@
+"""Runs the statements of transactions, and sends the replies. It knows nothing of Raft.
+
+A transaction reads one view of its database. Its writes stay its own until COMMIT hands them to the
+state machine's writer. Every statement takes the same way (``_run``): it is tried in the short
+lane, and moves to a reader thread if the engine finds that it is not small. A server that may have
+reader actors offers it to those first (``hand_over``).
+
+A statement that has written is answered when it has the locks on that, and may have to run again on
+a newer view (``isolation/refreshing.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache, partial
+from typing import Any
+
+from msgspec.structs import replace
+
+from rayft.actors.base import limits
+from rayft.actors.base.errors import NotLeader
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.positions import split_position
+from rayft.actors.database.execution.context import (
+    UNBOUND,
+    OpenTransaction,
+    RequestContext,
+    Stage,
+    Unanswered,
+)
+from rayft.actors.database.execution.database import Database, Databases, View
+from rayft.actors.database.execution.engine_factory import NewEngine, library_engine
+from rayft.actors.database.execution.failures import (
+    failure,
+    for_client,
+    past_is_read_only,
+    rows_lost,
+)
+from rayft.actors.database.execution.isolation.recording import Recording
+from rayft.actors.database.execution.isolation.refreshing import Next, Refresher
+from rayft.actors.database.execution.memory_pool import MemoryPool
+from rayft.actors.database.execution.needs import rights_for
+from rayft.actors.database.execution.open_transactions import OpenTransactions
+from rayft.actors.database.execution.projections import caller_of, check_catalog_access
+from rayft.actors.database.execution.query_log import QueryLog
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.database.execution.results import Cursor, ReaderCursor
+from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.execution.scheduler import Replies, Scheduler, Trial
+from rayft.actors.database.past.states import Window
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import (
+    Backup,
+    Begin,
+    ChangeLog,
+    Commit,
+    Discard,
+    FindDatabase,
+    Pull,
+    ReadPart,
+    Restore,
+    Rollback,
+    SetLanguage,
+)
+from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
+from rayft.graph.errors import GraphError
+from rayft.graph.privileges import Restrictions
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
+from rayft.graph.storage.store import Root
+from rayft.graph.values.temporal.values import Moment
+
+__all__ = ["Executor"]
+
+_SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
+
+
+class Executor:
+    """Runs statements in their transactions, and sends the replies.
+
+    It is thread-safe, but only one thread may call the methods ``set_...`` and ``run_on_head``.
+
+    Args:
+        send: takes replies to a gateway.
+        run_short: queues a task in the short lane (``scheduler.py``).
+        new_engine: makes an engine, anew whenever users have registered functions.
+    """
+
+    databases: Databases  # ``set_functions`` sets it
+    # Has a reader actor run a request as of a log index, or else calls the task (``readers/``).
+    hand_over: Callable[[RequestContext, int, Task], None] | None = None
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        send: Callable[[int, list[Reply]], None],
+        run_short: Callable[[Task], None],
+        settings: QuerySettings = DEFAULT_QUERIES,
+        new_engine: NewEngine = Engine,
+    ) -> None:
+        self.runtime = runtime
+        self.settings = settings
+        self.guard = Guard()
+        self.query_log = QueryLog(settings.slow_seconds, runtime.log_query, self.guard.name)
+        self.transactions = OpenTransactions(send)
+        self.memory = MemoryPool(
+            runtime.process_memory, runtime.clock, self.transactions, settings.server_bytes_max
+        )
+        self.scheduler = Scheduler(run_short, runtime, self.reply_all)
+        self.refresher = Refresher(self._start)
+        self._user_code: frozenset[str] = frozenset()  # the registered names, in lower case
+        self.names_version = 0  # rises with each change of databases or users
+        self._directory: Directory | None = None
+        self._send = send
+        self._new_engine = new_engine
+
+    def set_functions(self, databases: Databases, functions: Mapping[str, bytes]) -> None:
+        """Give the databases new engines. Prepared statements keep the functions that they have."""
+
+        @cache
+        def engine_for(language: int) -> Engine:
+            engine = library_engine(functions, self.settings, self.surroundings, self._new_engine)
+            # Under the default of 5, a query that names no version may use both.
+            engine.default_version = "" if language == 5 else str(language)
+            return engine
+
+        self._user_code = frozenset(map(str.lower, functions))
+        engine_for(databases.directory.default.language)
+        databases.engines, self.databases = engine_for, databases
+
+    def set_directory(self, directory: Directory) -> None:
+        """Abort the transactions of the databases that a new directory has dropped or stopped."""
+        if directory is self._directory:
+            return
+        before, self._directory = self._directory, directory
+        self.names_version += 1
+        if before is not None and directory.dropped_count > before.dropped_count:
+            self.memory.freed()
+        for transaction in self.transactions.all():
+            has_begun = transaction.view is not None or transaction.stage is Stage.RUNNING
+            database = transaction.database
+            is_backup = type(transaction.request) is Backup
+            if has_begun and not (database.is_available or is_backup):
+                self.transactions.evict(transaction, database.unavailable)
+
+    def set_users(self, users: Users, index: int) -> None:
+        """Set the users as of a log index, and abort the transactions that have lost a right."""
+        before = self.guard.users
+        changed = users is not before
+        self.guard.set_users(users, index, self._directory)
+        self.names_version += changed
+        for transaction in self.transactions.all() if changed else ():
+            request, database = transaction.request, transaction.database.record
+            if (error := self.guard.revocation(request, database, before)) is not None:
+                self.transactions.abort(transaction, error)
+
+    # ----------------------------------------------------------------- databases
+
+    def bind(self, context: RequestContext) -> None:
+        """Find the database that a request names, and check that its user may use that database.
+
+        This is the only place where a name is resolved. A request that waits for the log is bound
+        again afterwards (``rebind``). Raises ``GraphError`` or ``NotLeader``.
+        """
+        request, version, context.bound_in = context.request, self.names_version, UNBOUND
+        name = request.database
+        if ":" in name:
+            name, context.position = split_position(name)
+            if context.position and type(request) in (Restore, ChangeLog, SetLanguage):
+                raise past_is_read_only(name)
+        database = self.databases.named(name or self.guard.home_database(request))
+        if database is not self.databases.system:
+            self.guard.check_access(request, database.record)
+        if not database.record.online and type(request) in (Begin, FindDatabase):
+            raise database.unavailable()
+        database.used_at = context.received
+        moved, context.database, context.bound_in = (
+            context.database is not database,
+            database,
+            version,
+        )
+        if moved and (transaction := context.transaction) is not None:
+            transaction.database = database
+            transaction.rights.clear()
+            if context.prepared is not None:
+                self.prepare(context)
+
+    def rebind(self, context: RequestContext) -> Reply | None:
+        """Bind a request again if names have changed. Returns its refusal if that fails."""
+        if context.bound_in is not None and context.bound_in != self.names_version:
+            try:
+                self.bind(context)
+            except NotLeader:
+                return context.reply(Status.NOT_LEADER)
+            except Exception as error:
+                return failure(context.request, error)
+        return None
+
+    # ----------------------------------------------------------------- statements
+
+    def prepare(self, context: RequestContext) -> Prepared:
+        """Parse a request's statement, check its user's rights, and decode its parameters.
+
+        Raises ``GraphError`` or ``BoltError``.
+        """
+        assert context.statement is not None, "only requests with a statement are prepared"
+        prepared = context.database.engine.prepare(context.statement.query)
+        for need, name in rights_for(prepared):
+            self.guard.authorize(context.request, context.database.record, need, name)
+            if context.transaction is not None:
+                context.transaction.rights.add((need, name))
+        if prepared.kind != "read":
+            writes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
+            if writes and context.transaction is not None and context.transaction.position:
+                raise past_is_read_only(context.database.name)
+            check_catalog_access(prepared, context)
+        if context.request.size > limits.SHORT_REQUEST_BYTES_MAX:
+            context.parameters = self.memory.decode(context, self.parameters)
+        else:
+            context.parameters = self.parameters(context)
+        context.prepared = prepared
+        return prepared
+
+    @staticmethod
+    def parameters(context: RequestContext) -> dict[str, Any]:
+        """The parameters of a request's statement. Raises ``BoltError``."""
+        statement = context.statement
+        if statement is None or not statement.parameters:
+            return {}
+        return decode_parameters(statement.parameters, DIALECTS[statement.dialect])
+
+    def begin(self, context: RequestContext, view: View) -> None:
+        """Begin a request's transaction on a view, and run its statement if it has one."""
+        transaction = context.transaction
+        assert transaction is not None, "the dispatcher has opened it"
+        if transaction.may_write and (not view.term or view.term != context.request.term):
+            self.reply(context, context.reply(Status.NOT_LEADER, view.term))
+            return
+        transaction.view = view
+        self.run(context)
+
+    def run(self, context: RequestContext) -> None:
+        """Run a request's statement in its open transaction, and answer."""
+        self.scheduler.short(self._run_short, context)
+
+    def _run_short(self, context: RequestContext) -> Reply | None:
+        request = context.request
+        if request.size <= limits.SHORT_REQUEST_BYTES_MAX:
+            reply = self._run(context, short=True)
+            if reply is None or reply.status is not Status.DECLINED:
+                return reply
+        if type(request) is Begin and request.only_if_small:
+            return context.reply(Status.DECLINED)
+        if self.hand_over is None or context.unanswered is not None:
+            self.scheduler.long(self._run, context)
+        elif request.size <= limits.SHORT_REQUEST_BYTES_MAX:
+            self._offer(context)
+        else:
+            self.scheduler.long(self._run_large, context)
+        return None
+
+    def _run_large(self, context: RequestContext) -> Reply | None:
+        """Try a large request as a small statement, in a reader thread, and then offer it."""
+        reply = self._run(context, short=True)
+        if reply is None or reply.status is not Status.DECLINED:
+            return reply
+        self._offer(context)
+        return None
+
+    def _offer(self, context: RequestContext) -> None:
+        view = None if context.transaction is None else context.transaction.view
+        assert self.hand_over is not None and view is not None, "the statement was tried"
+        self.hand_over(context, view.index, partial(self.scheduler.long, self._run, context))
+
+    def run_here(self, context: RequestContext) -> Reply | None:
+        """Run a statement in the calling reader thread, and return its reply, as a ``Step``."""
+        return self._run(context)
+
+    def _run(self, context: RequestContext, *, short: bool = False) -> Reply | None:
+        """Run a statement and return its reply, or None if it waits.
+
+        With ``short``, the reply is DECLINED if the statement is not small.
+        """
+        transaction = context.transaction
+        assert transaction is not None, "the dispatcher has found it"
+        started = self.runtime.clock()
+        try:
+            with transaction.mutex:
+                work = transaction.work
+                is_first = not transaction.statements and context.unanswered is None
+                if is_first and (work is None or transaction.may_write):
+                    work = self._start(transaction)
+                transaction.check_not_aborted()
+                assert work is not None and transaction.view is not None, "it is not closed"
+                transaction.stage = Stage.RUNNING
+                if context.statement is None:
+                    return context.reply(Status.DONE, transaction.view.index)
+                if transaction.may_write:
+                    return self._run_recorded(context, transaction, short)
+                result = self._execute(context, transaction, work, short)
+                if result is None:
+                    return context.reply(Status.DECLINED)
+                transaction.statements += 1
+                by_row = partial(self._by_row, context) if transaction.autocommit else None
+                return self.answer(Cursor(context, result, transaction.view.index, by_row))
+        except Exception as error:
+            return _failed(context, error)
+        finally:
+            context.run_seconds += self.runtime.clock() - started
+
+    def _run_recorded(
+        self, context: RequestContext, transaction: OpenTransaction, short: bool
+    ) -> Reply | None:
+        """Run a statement of a transaction that may write, or go on with it after a wait."""
+        while True:
+            recording = _recording_of(transaction)
+            if context.unanswered is None:
+                result = self._execute(context, transaction, recording.work, short)
+                if result is None:
+                    return context.reply(Status.DECLINED)
+                if result.query_type == "r":
+                    break
+                keys = recording.written.add_statement(recording.work.write_set)
+                # After a move, the earlier statements may have written other entities.
+                keys = recording.written.joined() if context.moves else keys
+                context.unanswered = Unanswered(result, *keys)
+            result = context.unanswered.result
+            step = self.refresher.advance(context, recording, partial(self.run, context), short)
+            if step is Next.ANSWER:
+                break
+            if step is not Next.RUN_AGAIN:
+                return None if step is Next.WAIT else context.reply(Status.DECLINED)
+        assert result is not None and transaction.view is not None, "a statement has run"
+        sent = recording.keep(context.request.id)
+        transaction.statements += 1
+        return self.answer(Cursor(context, result, transaction.view.index, None, sent))
+
+    def refresh(self, context: RequestContext, then: Callable[[RequestContext], None]) -> None:
+        """Move a transaction whose COMMIT has met a conflict to the newest state; call ``then``.
+
+        If it cannot move, the COMMIT is answered with the reason.
+        """
+        context.unanswered, context.moves = None, 0
+        self.scheduler.long(partial(self._refresh, then), context)
+
+    def _refresh(
+        self, then: Callable[[RequestContext], None], context: RequestContext
+    ) -> Reply | None:
+        transaction, step = context.transaction, Next.RUN_AGAIN
+        assert transaction is not None, "the dispatcher has found it"
+        resume = partial(self.scheduler.long, partial(self._refresh, then), context)
+        try:
+            with transaction.mutex:
+                while step is Next.RUN_AGAIN:
+                    recording = _recording_of(transaction)
+                    context.unanswered = context.unanswered or Unanswered(
+                        None, *recording.written.joined(), must_move=not context.moves
+                    )
+                    step = self.refresher.advance(context, recording, resume, short=False)
+        except Exception as error:
+            return _failed(context, error)
+        if step is Next.ANSWER:
+            then(context)
+        return None
+
+    def _start(self, transaction: OpenTransaction) -> Transaction:
+        """Start or restart a transaction on its view. Its client must have seen no result yet."""
+        database, view, runtime = transaction.database, transaction.view, self.runtime
+        assert view is not None, "the transaction has begun"
+        query_limits = self.limits_of(transaction)
+        if not transaction.may_write:
+            explicit, began = not transaction.autocommit, transaction.began or runtime.now()
+            work = self.reader(database, view.root, query_limits, explicit=explicit, now=began)
+            transaction.work, transaction.began = work, began
+            return work
+        newest = database.leader_view
+        if newest is not None and newest.term == view.term and newest.index >= view.index:
+            view = transaction.view = newest
+        assert view.ids is not None and isinstance(transaction.request, Begin), "a leader's view"
+        serializable = transaction.request.serializable
+        recording = transaction.recording = Recording(
+            database.engine, view.root, view.ids, query_limits, runtime, serializable
+        )
+        transaction.work, transaction.began = recording.work, recording.began
+        return recording.work
+
+    def reader(
+        self,
+        database: Database,
+        root: Root,
+        query_limits: QueryLimits,
+        *,
+        explicit: bool = False,
+        now: Moment | None = None,
+    ) -> Transaction:
+        """Make a read-only transaction of the engine on ``root``."""
+        runtime = self.runtime
+        return Transaction(
+            database.engine,
+            root,
+            None,
+            now=now or runtime.now(),
+            random=runtime.rng,
+            read_only=True,
+            limits=query_limits,
+            clock=runtime.now if explicit else None,
+        )
+
+    def _execute(
+        self, context: RequestContext, transaction: OpenTransaction, work: Transaction, short: bool
+    ) -> Result | None:
+        prepared, request = context.prepared or self.prepare(context), context.request
+        if not transaction.autocommit and prepared.in_transactions and not prepared.shape.unfold:
+            raise GraphError(
+                "A query with 'CALL { ... } IN TRANSACTIONS' can only be executed in an implicit "
+                "transaction, but tried to execute in an explicit transaction.",
+                code="Neo.DatabaseError.Transaction.TransactionStartFailed",
+            )
+        if (
+            transaction.may_write
+            and prepared.query_type != "r"
+            and prepared.mode is not Mode.EXPLAIN
+            and not prepared.only_catalog
+        ):
+            transaction.database.check_writable()
+        if (recording := transaction.recording) is not None and context.statement is not None:
+            return recording.run(context.statement, prepared, context.parameters, short)
+        if type(request) is ReadPart:
+            return None if short else work.run(prepared, context.parameters, _part(request))
+        return (work.run_small if short else work.run)(prepared, context.parameters)
+
+    def _by_row(self, context: RequestContext) -> Result:
+        transaction, prepared = context.transaction, context.prepared
+        assert transaction is not None and transaction.view is not None and prepared is not None
+        one_row = replace(self.limits_of(transaction), chunk_rows=1)
+        work = self.reader(context.database, transaction.view.root, one_row)
+        return work.run(prepared, context.parameters, _part(context.request))
+
+    def run_on_head(
+        self, contexts: Sequence[RequestContext]
+    ) -> tuple[BatchOutcome, set[OpenTransaction]]:
+        """Run autocommit writes of one database on its head, as if one after the other.
+
+        Also returns the transactions whose statements were stopped because they take long.
+        """
+        database = contexts[0].database
+        transactions: list[Any] = [context.transaction for context in contexts]
+        for transaction in transactions:
+            transaction.stage = Stage.RUNNING
+
+        def authorize(right: Right, procedure: str) -> None:
+            for transaction in transactions:
+                self.guard.authorize(transaction.request, database.record, right, procedure)
+                transaction.has_outside_effects |= self._is_outside(right, procedure)
+
+        trial = Trial(self.runtime, transactions)
+
+        def limits_of(position: int) -> QueryLimits:
+            trial.begin(transactions[position])
+            return self.limits_of(transactions[position], trial.stops_one, trial.before_rows)
+
+        # Statements that share a run share these limits. If the run fails, each runs by itself.
+        shared = replace(
+            self.limits_of(min(transactions, key=lambda transaction: transaction.deadline)),
+            cancelled=trial.stops_shared,
+            before_rows=trial.before_rows,
+            authorize=authorize,
+            restrictions=None,  # those who have any run by themselves
+        )
+        restricted = {at for at, each in enumerate(transactions) if self.restrictions(each)}
+        statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
+        started = self.runtime.clock()
+        outcome = run_batch(
+            database.engine,
+            database.head,
+            database.ids,
+            statements,
+            limits=shared,
+            limits_of=limits_of,
+            restricted=restricted,
+            **self.surroundings(),
+        )
+        share = (self.runtime.clock() - started) / len(contexts)
+        for context in contexts:
+            context.run_seconds += share
+        return outcome, trial.overran
+
+    def limits_of(
+        self,
+        transaction: OpenTransaction,
+        cancelled: Callable[[], bool] | None = None,
+        before_rows: Callable[[int], None] | None = None,
+    ) -> QueryLimits:
+        """The limits of time and memory for the statements of a transaction."""
+        return QueryLimits(
+            clock=self.runtime.clock,
+            deadline_s=transaction.deadline,
+            cancelled=cancelled or transaction.should_stop,
+            memory_bytes_max=self.settings.bytes_max,
+            authorize=partial(self._authorize, transaction),
+            memory=self.memory,
+            owner=transaction,
+            before_rows=before_rows,
+            caller=self._caller,
+            restrictions=self.restrictions(transaction),
+        )
+
+    def restrictions(self, transaction: OpenTransaction) -> Restrictions | None:
+        """What a transaction's user may see and change in its graph; None for everything."""
+        return self.guard.restrictions(transaction.request, transaction.database.record)
+
+    def _caller(self, transaction: OpenTransaction) -> Caller:
+        return caller_of(transaction, self.guard, self.window(transaction.database))
+
+    def window(self, database: Database) -> Window | None:
+        """What can be read of a database's past now; None if it keeps none."""
+        past = self.databases.pasts.get(database.record.number)
+        if past is None:
+            return None
+        return Window(database.record, past, int(self.runtime.time_of_day() * 1000))
+
+    def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
+        self.guard.authorize(transaction.request, transaction.database.record, right, name)
+        transaction.rights.add((right, name))
+        if self._is_outside(right, name):
+            transaction.has_outside_effects = True
+            if (recording := transaction.recording) is not None:
+                recording.note_outside_effect()
+
+    def _is_outside(self, right: Right, name: str) -> bool:
+        """Whether a call may have an effect outside of the graph."""
+        return right is Right.LOAD or name.removesuffix(FUNCTION_SUFFIX).lower() in self._user_code
+
+    def surroundings(self) -> dict[str, Any]:
+        """The time of day and the source of random numbers for a statement, as keywords."""
+        return {"now": self.runtime.now(), "random": self.runtime.rng}
+
+    # ----------------------------------------------------------------- results
+
+    def answer(self, cursor: Cursor, bytes_max: int = limits.FIRST_REPLY_BYTES_MAX) -> Reply:
+        """Make the first reply of a result, and keep the cursor if rows are left."""
+        reply = cursor.first_reply(bytes_max, self.runtime.clock)
+        if not cursor.finished:
+            self.transactions.add_cursor(cursor)
+        return reply
+
+    def answer_write(self, context: RequestContext, result: Result, index: int) -> Reply:
+        """Make the first reply of an autocommit write that is committed at log index ``index``."""
+        if context.on_reply is not None:
+            context.result = result
+            return context.reply(Status.DONE, index)
+        try:
+            reply = self.answer(Cursor(context, result, index), limits.REPLY_BYTES_MAX)
+        except Exception as error:
+            return failure(context.request, rows_lost(for_client(error).message))
+        reply.committed = reply.status is not Status.DONE
+        return reply
+
+    def pull(self, context: RequestContext, cursor: Cursor | ReaderCursor) -> None:
+        """Schedule the reply to a Pull or Discard request on an open cursor."""
+        if isinstance(cursor, ReaderCursor):
+            cursor.pull(context)
+            return
+        at_hand = cursor.result.held is not None or type(context.request) is Discard
+        lane = self.scheduler.short if at_hand else self.scheduler.long
+        lane(partial(self._pull, cursor), context)
+
+    def _pull(self, cursor: Cursor, context: RequestContext) -> Reply:
+        request, transaction = context.request, cursor.transaction
+        started = self.runtime.clock()
+        try:
+            with transaction.mutex:
+                transaction.check_not_aborted()
+                cursor.finished = type(request) is Discard
+                rows = request.rows if type(request) is Pull else 0
+                clock = self.runtime.clock
+                reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, clock)
+        except Exception as error:
+            return _failed(context, error)
+        finally:
+            context.run_seconds += self.runtime.clock() - started
+        if cursor.finished:
+            self.transactions.remove_cursor(cursor)
+        return reply
+
+    # ----------------------------------------------------------------- replies
+
+    def reply(self, context: RequestContext, reply: Reply) -> None:
+        self.reply_all([(context, reply)])
+
+    def fail(self, context: RequestContext, error: BaseException) -> None:
+        self.reply(context, failure(context.request, error))
+
+    def reply_all(self, replies: Replies) -> None:
+        """Send replies, those to one gateway together, and close the transactions that they end."""
+        by_gateway: dict[int, list[Reply]] = {}
+        now = self.runtime.clock()
+        for context, reply in replies:
+            if context.on_reply is not None:
+                context.on_reply(context, reply)
+                continue
+            self.query_log.record(context, reply, now)
+            transaction = context.transaction
+            if type(context.request) is Begin and transaction and reply.status in _SUCCESSES:
+                reply.database = transaction.database_name
+            if transaction is not None and _ends(transaction, context, reply):
+                self.transactions.close(transaction)
+            elif transaction is not None:
+                transaction.running, transaction.used_at = None, now
+                # A gateway of an older format would not understand ABORTED.
+                transaction.unwritten = not (transaction.needs_log() or context.request.legacy)
+                reply.unwritten = transaction.unwritten and transaction.aborted is None
+            by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
+        for gateway, batch in by_gateway.items():
+            self._send(gateway, batch)
+
+
+def _recording_of(transaction: OpenTransaction) -> Recording:
+    recording = transaction.recording
+    transaction.check_not_aborted()
+    assert recording is not None, "a transaction is aborted before it is closed"
+    return recording
+
+
+def _ends(transaction: OpenTransaction, context: RequestContext, reply: Reply) -> bool:
+    if reply.status is not Status.DONE:
+        return reply.status not in _SUCCESSES
+    return transaction.autocommit or type(context.request) in (Commit, Rollback)
+
+
+def _part(request: object) -> tuple[int, int]:
+    return (request.part, request.parts) if isinstance(request, ReadPart) else (0, 1)
+
+
+def _failed(context: RequestContext, error: Exception) -> Reply:
+    """Make a failure's reply. If the statement was aborted, the reply gives the reason."""
+    reason = context.transaction and context.transaction.aborted
+    stopped = isinstance(error, GraphError) and error.code == TERMINATED
+    return failure(context.request, reason() if reason and stopped else error)

@@ -1,0 +1,95 @@
+"""The errors with which a server ends requests, and the reply that carries an error."""
+
+from __future__ import annotations
+
+import traceback
+import uuid
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.database import READ_ONLY
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin, Request
+from rayft.actors.database.storage.damage import UnderRepair
+from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
+from rayft.graph.errors import CypherError, GraphError, LimitError
+
+__all__ = [
+    "failure",
+    "for_client",
+    "no_room",
+    "past_is_read_only",
+    "rows_lost",
+    "terminated",
+    "timed_out",
+    "transaction_gone",
+]
+
+
+def failure(request: Request, error: BaseException) -> Reply:
+    """Make the reply that reports an error to the client."""
+    if isinstance(error, UnderRepair) and type(request) is Begin and request.read_only:
+        return Reply(request.id, Status.NOT_LEADER)  # so that the gateway asks another server
+    shown = for_client(error)
+    detail = shown.detail if isinstance(shown, CypherError) else ""
+    code, message = shown.code.encode(), shown.message.encode()
+    return Reply(request.id, Status.FAILED, head=code, body=message, tail=detail.encode())
+
+
+def for_client(error: BaseException) -> GraphError | BoltError:
+    """The error that the client sees. An internal error is logged and replaced by its id."""
+    if isinstance(error, (GraphError, BoltError)):
+        return error
+    identity = uuid.uuid4().hex[:12]
+    log.error("internal error", id=identity, trace="".join(traceback.format_exception(error)))
+    return GraphError(
+        f"An internal error occurred. The server's log has the details under {identity}.",
+        code="Neo.DatabaseError.General.UnknownError",
+    )
+
+
+def terminated() -> GraphError:
+    """The error after TERMINATE TRANSACTIONS or a lost client. Drivers do not retry it."""
+    return LimitError(
+        "The transaction was terminated. Nothing of it was done.", code=codes.TRANSACTION_TERMINATED
+    )
+
+
+def timed_out() -> GraphError:
+    return LimitError(
+        "The transaction was open for longer than its timeout and was closed. Nothing of it was"
+        " done. Raise the timeout, or end the transaction sooner.",
+        code=codes.TRANSACTION_TIMED_OUT,
+    )
+
+
+def transaction_gone() -> GraphError:
+    """The error for a transaction that this server does not have. Drivers retry it."""
+    return GraphError(
+        "The transaction is not open on this server: its server lost the leadership, or it was "
+        "terminated, timed out or failed before. Nothing of it was done; begin it again.",
+        code=codes.LEADER_SWITCH,
+    )
+
+
+def no_room(message: str) -> GraphError:
+    """The error for a limit of the server that other clients have used up. Drivers retry it."""
+    return GraphError(message, code="Neo.TransientError.General.MemoryPoolOutOfMemoryError")
+
+
+def past_is_read_only(name: str) -> GraphError:
+    """The error for a write to a state of the past."""
+    return GraphError(
+        f"This is a past state of '{name[:100]}', which cannot be changed. Write to the database "
+        "itself, or to a branch: CREATE BRANCH ... AS OF begins one in the past. Nothing was done.",
+        code=READ_ONLY,
+    )
+
+
+def rows_lost(reason: str) -> GraphError:
+    """The error for a committed write whose rows cannot be returned. It must not be retried."""
+    return GraphError(
+        f"The write was committed, but its rows cannot be returned: {reason} Do not run it again; "
+        "read the data with another query.",
+        code=codes.COMMIT_OUTCOME_UNKNOWN,
+    )

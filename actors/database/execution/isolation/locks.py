@@ -1,0 +1,256 @@
+"""Locks on what open transactions have written, so that the next writer waits instead of failing.
+
+Locks only save failures. COMMIT looks for conflicts whatever was locked (``conflicts.py``).
+
+A statement asks for all its keys at once, and gets all or none. So transactions of one statement
+never deadlock. No thread waits: a waiter leaves a function, which is called when it has the locks.
+
+*Fairness.* A statement also waits behind older waiters that want one of its keys, unless somebody
+waits for a lock of its own transaction. So every cycle consists of waits for locks that are held.
+
+*Deadlocks.* Such a cycle can only be closed by a statement that begins to wait, which is refused.
+
+*Autocommit writes* are executed one after the other, so they need no locks against each other. One
+holds locks only from the end of a wait until its next turn.
+"""
+
+from __future__ import annotations
+
+import threading
+from bisect import insort
+from collections.abc import Callable, Iterable, Iterator
+from itertools import count
+from math import inf
+from operator import attrgetter
+from typing import Protocol
+
+from msgspec import Struct
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.isolation.key_set import KeySet
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["WriteLocks"]
+
+Resume = Callable[[], None]
+_NO_KEYS = KeySet()
+_TICKET = attrgetter("ticket")
+# Of the transactions in a deadlock, the error names so many.
+_NAMED_MAX = 8
+# After so many statements, the keys that nobody holds any more are forgotten.
+_SEEN_TICKETS = 512
+
+
+class Owner(Protocol):
+    """What the locks know of a transaction."""
+
+    autocommit: bool
+    deadline: float
+    statements: int
+
+    @property
+    def name(self) -> str: ...
+
+    @property
+    def idle_since(self) -> float: ...
+
+
+class _Entry(Struct, eq=False):
+    """The locks of one transaction."""
+
+    owner: Owner
+    statement: int = -1  # the last one that has asked
+    ticket: int = 0  # that statement's place in the queue, which it keeps when it runs again
+    kept: KeySet = _NO_KEYS  # the locks of earlier statements
+    wanted: KeySet = _NO_KEYS  # those of the last statement, which it holds unless it waits
+    opposed: KeySet = _NO_KEYS  # the opposites of ``wanted``
+    resume: Resume | None = None  # while it waits
+    behind: _Entry | None = None  # it cannot go on before this one changes
+    blocks_since: float = inf
+
+    def holds(self, keys: KeySet) -> bool:
+        if self.kept is not _NO_KEYS and self.kept.meets(keys):
+            return True
+        return self.resume is None and self.wanted.meets(keys)
+
+    def competes_with(self, other: _Entry) -> bool:
+        return other is not self and not (self.owner.autocommit and other.owner.autocommit)
+
+
+class WriteLocks:
+    """The locks of one database. Thread-safe."""
+
+    def __init__(self) -> None:
+        self.mutex = threading.Lock()
+        self._entries: dict[Owner, _Entry] = {}
+        self._queue: list[_Entry] = []  # by ticket
+        self._tickets = count()
+        # All keys that are held or wanted, and some that were. Most statements meet none of them,
+        # and need not look at each transaction. None while there is only one, or a large one.
+        self._seen: KeySet | None = None
+
+    @property
+    def waiting(self) -> int:
+        """How many transactions wait for locks."""
+        return len(self._queue)
+
+    @property
+    def are_used(self) -> bool:
+        return bool(self._entries)
+
+    def acquire(self, owner: Owner, keys: KeySet, resume: Resume) -> bool:
+        """Lock ``keys`` for the owner's present statement, in place of those of its last run.
+
+        Returns False if the statement must wait. ``resume`` is then called once, in any thread.
+        Raises ``GraphError`` for a deadlock; the caller must then ``release`` the owner.
+        """
+        with self.mutex:
+            entry = self._entries.get(owner)
+            if entry is None:
+                entry = self._entries[owner] = _Entry(owner)
+            if entry.statement != owner.statements:
+                entry.statement, entry.ticket = owner.statements, next(self._tickets)
+                if entry.wanted is not _NO_KEYS:
+                    entry.kept = entry.kept or KeySet()
+                    entry.kept.update(entry.wanted)
+            if len(self._entries) == 1:
+                entry.wanted, self._seen = keys, None
+                return True
+            entry.opposed = keys.opposites()
+            may_meet = self._may_meet(entry.opposed)
+            entry.wanted = keys
+            if self._seen is not None and not keys.is_large and entry.ticket % _SEEN_TICKETS:
+                self._seen.update(keys)
+            else:
+                self._seen = None
+            if not (may_meet or self._queue):
+                return True
+            entry.behind = self._first_obstacle(entry) if may_meet else None
+            is_granted = entry.behind is None
+            changed = [waiter for waiter in self._queue if waiter.behind is entry]
+            if not is_granted:
+                self._refuse_deadlock(entry)
+                entry.resume = resume
+                insort(self._queue, entry, key=_TICKET)
+                changed += [holder for holder in self._holders(entry) if holder.resume]
+            resumed = self._grant(changed) if changed else ()
+        _call(resumed)
+        return is_granted
+
+    def block_autocommit(self, keys: KeySet) -> bool:
+        """Whether an autocommit write of ``keys`` is to wait. Call it with ``mutex``."""
+        if len(self._queue) >= limits.LOCK_WAITERS_MAX:
+            return False
+        opposed = keys.opposites()
+        return self._may_meet(opposed) and any(
+            e.holds(opposed) for e in self._entries.values() if not e.owner.autocommit
+        )
+
+    def _may_meet(self, opposed: KeySet) -> bool:
+        if self._seen is None:
+            parts = [keys for one in self._entries.values() for keys in (one.kept, one.wanted)]
+            if any(keys.is_large for keys in parts):
+                return True
+            self._seen = KeySet()
+            for keys in parts:
+                self._seen.update(keys)
+        return self._seen.meets(opposed)
+
+    def release(self, owner: Owner) -> None:
+        """Give up all locks of an owner. If it waits for some, it is resumed without them."""
+        with self.mutex:
+            entry = self._entries.pop(owner, None)
+            if entry is None or not self._queue:
+                return
+            resumed = [self._leave_queue(entry)] if entry.resume else []
+            resumed += self._grant([waiter for waiter in self._queue if waiter.behind is entry])
+        _call(resumed)
+
+    def blockers(self, owner: Owner) -> list[str]:
+        """The names of the transactions that an owner waits for."""
+        with self.mutex:
+            entry = self._entries.get(owner)
+            if entry is None or entry.behind is None:
+                return []
+            return [other.owner.name for other in list(self._holders(entry)) or [entry.behind]]
+
+    def sweep(self, now: float) -> None:
+        """End the waits that are late, and take the locks of who keeps others waiting too long."""
+        with self.mutex:
+            ended = [waiter.owner for waiter in self._queue if waiter.owner.deadline < now]
+            awaited = KeySet()
+            for waiter in self._queue:
+                awaited.update(waiter.opposed)
+            for entry in self._entries.values():
+                blocks = entry.resume is None and entry.holds(awaited)
+                since = entry.blocks_since = min(entry.blocks_since, now) if blocks else inf
+                is_idle = now - max(since, entry.owner.idle_since) >= limits.LOCK_IDLE_SECONDS_MAX
+                if is_idle or now - since >= limits.LOCK_SECONDS_MAX:
+                    ended.append(entry.owner)
+        for owner in ended:
+            self.release(owner)
+
+    def _holders(self, waiter: _Entry) -> Iterator[_Entry]:
+        """The transactions whose locks conflict with what ``waiter`` wants."""
+        for other in self._entries.values():
+            if other.holds(waiter.opposed) and other.competes_with(waiter):
+                yield other
+
+    def _first_obstacle(self, entry: _Entry) -> _Entry | None:
+        """Who keeps ``entry`` from its locks. A waiter is preferred, so a release wakes few."""
+        queue = self._queue
+        if queue and not self._is_awaited(entry):
+            for other in reversed(queue):
+                is_older = other.ticket < entry.ticket
+                if is_older and other.competes_with(entry) and other.wanted.meets(entry.opposed):
+                    return other
+        return next(self._holders(entry), None)
+
+    def _is_awaited(self, entry: _Entry) -> bool:
+        kept = entry.kept
+        return bool(kept) and any(w is not entry and kept.meets(w.opposed) for w in self._queue)
+
+    def _refuse_deadlock(self, entry: _Entry) -> None:
+        """Raise ``GraphError`` if those for whom ``entry`` would wait are waiting for it."""
+        paths, seen = [[entry]] if self._is_awaited(entry) else [], {entry}
+        for path in paths:
+            for other in self._holders(path[-1]):
+                if other is entry and entry.kept.meets(path[-1].opposed):
+                    entry.wanted, entry.behind = _NO_KEYS, None
+                    raise _deadlock([each.owner.name for each in path])
+                if other.resume and other not in seen:
+                    seen.add(other)
+                    paths.append([*path, other])
+
+    def _grant(self, waiters: list[_Entry]) -> list[Resume]:
+        """Give their locks to those of ``waiters`` who can have them now, the oldest first."""
+        resumed = []
+        for waiter in sorted(waiters, key=_TICKET):
+            if waiter.resume:
+                waiter.behind = self._first_obstacle(waiter)
+                if waiter.behind is None:
+                    resumed.append(self._leave_queue(waiter))
+        return resumed
+
+    def _leave_queue(self, entry: _Entry) -> Resume:
+        resume, entry.resume, entry.behind = entry.resume, None, None
+        assert resume is not None, "it waits"
+        self._queue.remove(entry)
+        return resume
+
+
+def _deadlock(names: list[str]) -> GraphError:
+    others = names[1:_NAMED_MAX] + ["..."] * (len(names) > _NAMED_MAX)
+    chain = ", which waits for ".join([*others, "this one"])
+    return GraphError(
+        f"A deadlock was detected: this transaction ({names[0]}) needs a lock of {chain}. Nothing "
+        "of it was done; run it again. To avoid deadlocks, write entities in one order in all "
+        "transactions, or in one statement.",
+        code=codes.DEADLOCK_DETECTED,
+    )
+
+
+def _call(resumed: Iterable[Resume]) -> None:
+    for resume in resumed:
+        resume()

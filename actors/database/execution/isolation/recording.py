@@ -1,0 +1,378 @@
+"""Records the statements of a transaction and their answers, so that it can move to a newer state.
+
+The statements run once more there, with the same times, random numbers and new ids. If the client
+would have got the same rows and counters, it would have asked the same. So the second run is the
+transaction as if it had begun on the newer state, and takes the place of the first one.
+
+That covers whatever a query can depend on, nodes that were not there included, and a change that
+made no difference to the client costs no retry.
+
+A serializable transaction must always be able to run again. At the snapshot level, one that has an
+``obstacle`` stays on its state instead.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from math import inf
+from random import Random
+from typing import Any
+
+from msgspec import Struct
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.isolation.key_set import KeySet
+from rayft.actors.database.execution.isolation.sent_rows import SentRows
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.requests import Statement
+from rayft.bolt.errors import BoltError
+from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.codegen import ALWAYS, NEVER
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.engine import Engine, Prepared, Result, Transaction
+from rayft.graph.errors import ConflictError, GraphError, LimitError
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.entity_changes import NewNode, NewRelationship
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.writes.conflict_keys import (
+    SET_KEYS_MAX,
+    ConflictKeys,
+    conflict_keys,
+    merged_at,
+    unique_keys,
+)
+from rayft.graph.values.temporal.values import Moment
+
+__all__ = ["Recording", "Written"]
+
+# What keeping a statement takes besides its text and parameters.
+STATEMENT_BYTES = 1_024
+# Of a statement's text in an error.
+SHOWN_CHARS_MAX = 200
+# So many small statements are run again in the short lane.
+SHORT_STATEMENTS_MAX = 16
+# At the snapshot level, so many rows of a result that travels as columns can be compared.
+COLUMN_ROWS_MAX = 10_000
+# The keys of so many statements are kept apart, which takes more memory.
+_UNJOINED_MAX = 4_096
+
+_OUTSIDE = "it has used LOAD CSV, a user's function or a gds procedure, which must not run twice"
+# The ids that a statement has got, as (whether of nodes, first id, count).
+_Ranges = Sequence[tuple[bool, int, int]]
+
+
+class _Statement(Struct):
+    prepared: Prepared
+    parameters: bytes  # still encoded: decoded values take ten times the memory
+    rows: SentRows
+    # Both are drawn when the statement first asks, which most never do.
+    now: Moment | None = None
+    seed: int | None = None
+    ids: _Ranges = ()
+    # Whether it ran as generated code. A replay that ran otherwise could take ids and order rows
+    # differently, and so cause a needless conflict.
+    generated: bool = False
+    counters: Counters | None = None
+    is_elsewhere: bool = False  # a reader actor has its result
+
+
+class _LazyRandom(Struct):
+    """Stands for a statement's ``Random``, which takes as long to make as a small one to run."""
+
+    statement: _Statement
+    seeds: Random
+    rng: Random | None = None
+
+    def __getattr__(self, name: str) -> Any:
+        if self.rng is None:
+            if self.statement.seed is None:
+                self.statement.seed = self.seeds.getrandbits(128)
+            self.rng = Random(self.statement.seed)  # noqa: S311  # for rand(): no secret
+        return getattr(self.rng, name)
+
+
+class _Inputs(IdAllocator):
+    """Gives a statement its time, random numbers and new ids: those of its last run, if any."""
+
+    __slots__ = ("_reused", "_runtime", "_source", "_statement", "taken")
+
+    def __init__(self, source: IdAllocator, runtime: Runtime) -> None:
+        self._source, self._runtime = source, runtime
+
+    def begin(self, work: Transaction, statement: _Statement) -> None:
+        self._statement, self._reused = statement, 0
+        self.taken: list[tuple[bool, int, int]] = []
+        # One for each: rows of an earlier statement may be read while a later one runs.
+        work.random = _LazyRandom(statement, self._runtime.rng)  # type: ignore[assignment]
+
+    def now(self) -> Moment:
+        if self._statement.now is None:
+            self._statement.now = self._runtime.now()
+        return self._statement.now
+
+    def nodes(self, count: int) -> int:
+        return self._take(True, count, self._source.nodes)
+
+    def relationships(self, count: int) -> int:
+        return self._take(False, count, self._source.relationships)
+
+    def _take(self, of_nodes: bool, count: int, new: Callable[[int], int]) -> int:
+        earlier, place = self._statement.ids, self._reused
+        if place < len(earlier) and earlier[place][::2] == (of_nodes, count):
+            first, self._reused = earlier[place][1], place + 1
+        else:
+            first = new(count)
+        self.taken.append((of_nodes, first, count))
+        return first
+
+
+class Written(Struct):
+    """The conflict keys and unique keys of what a transaction has written on ``root``."""
+
+    root: Root
+    _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # of each statement
+    _steps: int = 0
+    _merged: int = 0
+    _merged_nodes: KeySet | None = None  # the ids of the nodes that MERGE has created
+
+    def add_statement(self, whole: WriteSet) -> tuple[ConflictKeys, ConflictKeys]:
+        """Add and return both kinds of keys of the steps that ``whole`` has gained."""
+        new = whole
+        if self._steps:
+            new = WriteSet(whole.steps[self._steps :], whole.merged[self._merged :])
+        self._steps, self._merged = len(whole.steps), len(whole.merged)
+        entities = conflict_keys(new)
+        if new.merged:
+            entities = self._with_merges(entities, new)
+        self._keys.append((entities, unique_keys(self.root, new)))
+        keys = self._keys[-1]
+        if len(self._keys) > _UNJOINED_MAX:
+            self.joined()
+        return keys
+
+    def _with_merges(self, entities: ConflictKeys, new: WriteSet) -> ConflictKeys:
+        """Add the keys of MERGEs to nodes that the MERGE of an earlier statement has created."""
+        nodes = self._merged_nodes = self._merged_nodes or KeySet()
+        keys = KeySet(entities)
+        for step in new.merged if nodes else ():
+            if isinstance(step, NewRelationship):
+                ends = (step.source, step.target), (step.target, step.source)
+                keys.add({merged_at(end) for end, other in ends if other in nodes})
+            elif isinstance(step, CreateRelationships):
+                for near, far in (step.sources, step.targets), (step.targets, step.sources):
+                    found = distinct(merged_at(near[nodes.contains_each(far)]))
+                    keys.add(found if len(found) > SET_KEYS_MAX else set(found.tolist()))
+        for step in new.merged:
+            if isinstance(step, NewNode):
+                nodes.add({step.id})
+            elif isinstance(step, CreateNodes):
+                nodes.add(distinct(step.ids))
+        return keys.joined()
+
+    def joined(self) -> tuple[ConflictKeys, ConflictKeys]:
+        """Both kinds of keys of all statements."""
+        if len(self._keys) != 1:
+            entities = KeySet(*[keys for keys, _ in self._keys])
+            self._keys = [(entities.joined(), KeySet(*[keys for _, keys in self._keys]).joined())]
+        return self._keys[0]
+
+
+class Recording:
+    """The statements of one explicit transaction with write access. One thread uses it at a time.
+
+    ``work`` runs them on the transaction's present state.
+    """
+
+    has_moved = False  # to a newer state
+    only_gds_writes = True  # all statements work on projections alone
+    _last: _Statement  # the one that has run, and is not answered yet
+    _obstacle = ""
+    _is_replaying = False
+    _bytes = 0
+
+    def __init__(
+        self,
+        engine: Engine,
+        root: Root,
+        allocator: IdAllocator,
+        query_limits: QueryLimits,
+        runtime: Runtime,
+        serializable: bool,
+    ) -> None:
+        self.serializable = serializable
+        self.began = runtime.now()
+        self._engine = engine
+        self._inputs = _Inputs(allocator, runtime)
+        self._limits = query_limits
+        self._runtime = runtime
+        self._statements: dict[int, _Statement] = {}  # by the ids of their requests
+        self.written = Written(root)
+        self.work = self._begin(root)
+
+    def _begin(self, root: Root) -> Transaction:
+        return Transaction(
+            self._engine,
+            root,
+            self._inputs,
+            now=self.began,
+            random=self._runtime.rng,
+            limits=self._limits,
+            explicit=True,
+            shared=True,
+            clock=self._inputs.now,
+        )
+
+    # ----------------------------------------------------------------- recording
+
+    def run(
+        self, sent: Statement, prepared: Prepared, parameters: dict[str, Any], only_if_small: bool
+    ) -> Result | None:
+        """Run a statement. With ``only_if_small``, return None unless it is small.
+
+        Raises ``GraphError``.
+        """
+        work, inputs = self.work, self._inputs
+        rows = SentRows(DIALECTS[sent.dialect], inf if self.serializable else COLUMN_ROWS_MAX)
+        statement = self._last = _Statement(prepared, sent.parameters, rows)
+        if prepared.shape.analysed.uses_gds:
+            self.note_outside_effect()
+        inputs.begin(work, statement)
+        work.code_generation = None
+        result = work.run_small(prepared, parameters, may_wait=not only_if_small)
+        statement.generated = result is not None
+        if result is None:
+            if only_if_small:
+                return None
+            inputs.begin(work, statement)
+            work.code_generation = NEVER
+            result = work.run(prepared, parameters)
+        statement.ids, statement.counters = inputs.taken, result.counters
+        return result
+
+    def keep(self, request_id: int, *, is_elsewhere: bool = False) -> SentRows | None:
+        """Keep the last statement, which is about to be answered. Raises ``LimitError``.
+
+        The caller must enter the rows that it sends into what is returned.
+        """
+        statement = self._last
+        statement.is_elsewhere = is_elsewhere
+        self.only_gds_writes &= statement.prepared.shape.analysed.only_gds_writes
+        self._bytes += STATEMENT_BYTES + len(statement.prepared.text) + len(statement.parameters)
+        if self._bytes > limits.RECORDING_BYTES_MAX:
+            most = f"{limits.RECORDING_BYTES_MAX >> 20} MiB"
+            if self.serializable:
+                raise LimitError(
+                    f"The queries and parameters of a serializable transaction may take {most}, "
+                    "each query at least 1 KiB. Nothing of the transaction was done. Divide it, or "
+                    "use the isolation level 'snapshot'.",
+                    code="Neo.ClientError.General.LimitReached",
+                )
+            self._obstacle = f"its queries and parameters take more than {most}"
+        if self._obstacle:
+            self._statements.clear()
+            return None
+        self._statements[request_id] = statement
+        return statement.rows
+
+    def rows_of(self, request_id: int) -> SentRows | None:
+        """What ``keep`` has returned for a request, if the statement is still kept."""
+        statement = self._statements.get(request_id)
+        return None if statement is None else statement.rows
+
+    def note_outside_effect(self) -> None:
+        """Note that a statement is about to do what must not be repeated.
+
+        Raises ``ConflictError`` if this is a repetition, since a reader actor reports no effects.
+        """
+        if not self.serializable:
+            self._obstacle = _OUTSIDE
+            if self._is_replaying:
+                self.check_movable()
+
+    # ----------------------------------------------------------------- running again
+
+    @property
+    def obstacle(self) -> str:
+        """Why the statements cannot run again; empty if they can."""
+        for statement in self._statements.values():
+            if not statement.rows.is_comparable:
+                return "one of its results is too large to be compared"
+            if statement.is_elsewhere and statement.rows.is_open:
+                return "one of its results has not been read to the end"
+        return self._obstacle
+
+    def check_movable(self) -> None:
+        """Raise ``ConflictError`` if there is an obstacle."""
+        if obstacle := self.obstacle:
+            raise ConflictError(
+                "Another transaction changed the same nodes, relationships or unique keys since "
+                f"this one began. This one cannot move to the newer state, because {obstacle}. "
+                "Nothing of it was done; run it again."
+            )
+
+    def move_to(self, root: Root, *, only_if_small: bool = False) -> bool:
+        """Run the kept statements on ``root``, which is not changed, and go on from there.
+
+        With ``only_if_small``, return False and stay unless they are few and small.
+
+        Raises:
+            ConflictError: the client would have got different results, or there is an obstacle.
+            LimitError: the time or the memory of the transaction is used up.
+        """
+        self.check_movable()
+        statements = list(self._statements.values())
+        if only_if_small and not _are_small(statements):
+            return False
+        work, written, runs = self._begin(root), Written(root), []
+        self._is_replaying = True
+        try:
+            for number, statement in enumerate(statements, 1):
+                if (result := self._replay(work, number, statement, only_if_small)) is None:
+                    return False
+                runs.append((result if statement.rows.is_open else None, self._inputs.taken))
+                if result.query_type != "r":
+                    written.add_statement(work.write_set)
+        finally:
+            self._is_replaying = False
+        self.check_movable()  # a procedure may have caught the error
+        for statement, (result, ids) in zip(statements, runs, strict=True):
+            statement.rows.successor, statement.ids = result, ids
+        self.work, self.written, self.has_moved = work, written, True
+        return True
+
+    def _replay(
+        self, work: Transaction, number: int, statement: _Statement, only_if_small: bool
+    ) -> Result | None:
+        raw = statement.parameters
+        try:
+            parameters = decode_parameters(raw, statement.rows.dialect) if raw else {}
+            self._inputs.begin(work, statement)
+            work.code_generation = ALWAYS if statement.generated else NEVER
+            result = (work.run_small if only_if_small else work.run)(statement.prepared, parameters)
+            if result is not None and result.counters != statement.counters:
+                raise _conflict(number, statement, "make another number of changes")
+            if result is not None and not statement.rows.are_first_of(result):
+                raise _conflict(number, statement, "return other rows")
+        except (ConflictError, LimitError):
+            raise
+        except (GraphError, BoltError) as error:
+            raise _conflict(number, statement, "fail") from error
+        return result
+
+
+def _are_small(statements: list[_Statement]) -> bool:
+    return len(statements) <= SHORT_STATEMENTS_MAX and all(
+        each.generated and len(each.parameters) <= limits.SHORT_REQUEST_BYTES_MAX
+        for each in statements
+    )
+
+
+def _conflict(number: int, statement: _Statement, what: str) -> ConflictError:
+    text = statement.prepared.text
+    shown = text if len(text) <= SHOWN_CHARS_MAX else f"{text[:SHOWN_CHARS_MAX]}..."
+    return ConflictError(
+        f"Another transaction was committed since this one began, and query {number} of this one "
+        f"would now {what}: {shown}\nNothing of it was done; run it again."
+    )

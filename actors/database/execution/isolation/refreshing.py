@@ -1,0 +1,123 @@
+"""What happens between the run of a statement that writes, and its answer.
+
+::
+
+    run  ->  lock what it has written  ->  has anybody written that since the snapshot?  -> answer
+     ^            (may wait)                               | yes                        no
+     +---------------  move to the newest state  <---------+
+
+The move is CockroachDB's *read refreshing*: the earlier statements run again, and must give the
+answers that the client has (``recording.py``). The present statement is not answered yet, so its
+answer may change. If the holder of a lock rolls back, nothing runs again.
+
+A COMMIT that has met a conflict takes the same way, without a statement.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from enum import Enum, auto
+
+from rayft.actors.database.execution.context import (
+    OpenTransaction,
+    RequestContext,
+    Stage,
+    Unanswered,
+)
+from rayft.actors.database.execution.database import View
+from rayft.actors.database.execution.failures import transaction_gone
+from rayft.actors.database.execution.isolation.conflicts import write_conflict
+from rayft.actors.database.execution.isolation.key_set import KeySet
+from rayft.actors.database.execution.isolation.recording import Recording
+from rayft.actors.database.execution.runtime import Task
+
+__all__ = ["Next", "Refresher"]
+
+# A statement that is overtaken so often in a row, without a wait for a lock between, fails.
+MOVES_MAX = 32
+
+
+class Next(Enum):
+    """What the executor does next with a statement."""
+
+    ANSWER = auto()
+    WAIT = auto()  # it will be resumed
+    RUN_AGAIN = auto()
+    LONG_LANE = auto()  # and ask again there
+
+
+class Refresher:
+    """Locks what statements have written, and moves their transactions on. Thread-safe.
+
+    Args:
+        restart: begins a transaction anew on the newest view.
+    """
+
+    # Calls a task when the writes that are executed by now have been committed, or undone.
+    after_pending: Callable[[Task], None]
+
+    def __init__(self, restart: Callable[[OpenTransaction], object]) -> None:
+        self._restart = restart
+
+    def advance(
+        self, context: RequestContext, recording: Recording, resume: Task, short: bool
+    ) -> Next:
+        """Take ``context.unanswered`` as far as it can go now. Raises ``GraphError``."""
+        transaction, write, database = context.transaction, context.unanswered, context.database
+        assert transaction is not None and transaction.view is not None and write is not None
+        if short and not (type(write.entities) is set and type(write.unique) is set):
+            return Next.LONG_LANE
+        if not write.is_locked and not _lock(transaction, write, resume):
+            context.moves = 0
+            return Next.WAIT
+        view, newest = transaction.view, database.leader_view
+        if newest is None or newest.term != view.term:
+            raise transaction_gone()
+        if not (write.must_move or _is_overtaken(transaction, write, view)):
+            return Next.ANSWER
+        if not write.has_waited and (write.must_move or _is_overtaken(transaction, write, newest)):
+            write.has_waited, transaction.stage = True, Stage.WAITING
+            self.after_pending(resume)
+            return Next.WAIT
+        if newest.version <= view.version:
+            return Next.ANSWER  # the other write was undone
+        if context.moves >= MOVES_MAX:
+            raise write_conflict()
+        if not transaction.statements:
+            # A first statement with outside effects is repeated for a few entities only.
+            keys = write.entities
+            if not (type(keys) is set and database.conflicts.conflict(view.version, keys)):
+                recording.check_movable()
+            self._restart(transaction)
+        elif not database.conflicts.reaches(view.version):  # it may be another graph by now
+            raise write_conflict()
+        elif recording.move_to(newest.root, only_if_small=short):
+            transaction.view, transaction.work = newest, recording.work
+        else:
+            return Next.LONG_LANE
+        context.unanswered = None
+        context.moves += 1
+        return Next.RUN_AGAIN
+
+
+def _lock(transaction: OpenTransaction, write: Unanswered, resume: Task) -> bool:
+    """Ask for the locks of a statement, and return whether it has them already."""
+    keys, locks = KeySet(write.entities, write.unique), transaction.database.locks
+    write.is_locked = True
+    if not (keys or transaction.has_locks):
+        return True
+    transaction.has_locks, transaction.stage = True, Stage.WAITING
+    is_granted = locks.acquire(transaction, keys, resume)
+    if is_granted:
+        transaction.stage = Stage.RUNNING
+    if transaction.aborted is not None:  # perhaps before it had the locks
+        locks.release(transaction)
+    return is_granted
+
+
+def _is_overtaken(transaction: OpenTransaction, write: Unanswered, view: View) -> bool:
+    """Whether a write that ``view`` lacks has one of the statement's keys."""
+    database, since = transaction.database, view.version
+    if len(write.entities) and database.conflicts.conflict(since, write.entities):
+        return True
+    return bool(len(write.unique)) and database.unique_keys.has_later(since, write.unique)

@@ -1,0 +1,481 @@
+"""One limit on a server's memory, on which all running statements and open results draw.
+
+The limit is on what the operating system counts: resident memory, without the pages of mapped
+files, which the system can drop. Estimates only decide whom to stop. Parts of the limit are
+reserved in this order::
+
+    70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
+    78%   SMALL_WRITES_PART   small writes may add data to here, and then use their reserve
+    85%   INDEXES_PART        an index that was not in use since the start is filled up to here
+    88%   QUERIES_PART        above, the transaction that holds most is stopped
+    95%   LAST_PART           above, whoever asks for more is stopped
+
+A statement takes a *loan* when it holds a MiB, or has run for some chunks, and reports to it from
+then on (``graph/cypher/runtime/budget.py``). So small statements never come here, and are never
+stopped. A loan ends when its statement's objects are freed, which is when the memory is.
+
+*Data* is what stays when no statement runs: the graph, its indexes, the log and the program. It is
+measured twice a second, after freed memory was returned to the operating system. Far below the
+limit, that waits for the end of large work.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+from typing import Any, TypeVar
+from weakref import WeakSet
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.open_transactions import OpenTransactions
+from rayft.actors.platform.process_memory import ProcessMemory
+from rayft.graph.errors import GraphError
+
+__all__ = [
+    "LARGE_WRITES_PART",
+    "SMALL_WRITES_PART",
+    "Loan",
+    "Measurement",
+    "MemoryPool",
+    "default_limit",
+]
+
+
+T = TypeVar("T")
+
+LARGE_WRITES_PART = 0.70
+SMALL_WRITES_PART = 0.78
+INDEXES_PART = 0.85
+QUERIES_PART = 0.88
+LAST_PART = 0.95
+
+_MIB = 2**20
+# Of a machine's memory, a tenth stays for the system, and this for Ray's processes and a gateway.
+_MACHINE_PART = 0.9
+_OTHER_PROCESSES_BYTES = 384 * _MIB
+# A statement that asks for nothing more has the memory measured at most this often.
+_MEASURE_SECONDS = 0.002
+# Returning memory, and collecting garbage, each take at most one part in so many of the time; more
+# when memory is short.
+_REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
+_REST_SECONDS_MAX = 5.0
+# While memory is short, garbage is collected so often if the graph has changed.
+_COLLECT_SECONDS = 5.0
+# An idle server touches so much between two sweeps. To return it would only start that anew.
+_IDLE_BYTES = 256 * 1024
+# The most that a byte of the log adds to the data, as far as it can be told beside running queries.
+_DATA_PER_LOG_BYTE = 16
+# What a byte of parameters becomes as Python objects, if they are small maps.
+_DECODED_PER_BYTE = 12
+# Objects are made returnably for some seconds after so much growth between two sweeps, or after so
+# large an entry. Beyond a part of the limit they always are, so that deleting brings room again.
+_GROWING_SECONDS = 2.0
+_GROWING_BYTES = 8 * _MIB
+_LARGE_ENTRY_BYTES = 64 * 1024
+_FILLED_PART = 0.5
+# Below this part of the limit, freed pages stay during those seconds: the work would take them
+# again at once, and each would cost a fault.
+_AMPLE_PART = 0.125
+# An uncommitted change of one entity.
+_STEP_BYTES = 512
+# A transaction that holds less, and is younger, is not closed to make room.
+_LARGE_BYTES = _MIB
+_OLD_SECONDS = 2.0
+# A statement that is stopped has freed its memory within this time.
+_FREEING_SECONDS = 0.1
+# A statement that holds less is stopped if memory, once short, grows by this part of the limit.
+_GROWTH_PART = 0.01
+
+
+def default_limit(process: ProcessMemory, servers: int) -> int:
+    """The default memory limit of each of the ``servers`` that share one machine."""
+    machine = process.machine_bytes
+    usable = max(int(machine * _MACHINE_PART) - _OTHER_PROCESSES_BYTES, machine // 2)
+    return max(usable // max(servers, 1) + process.shared_bytes, 2 * process.empty_bytes)
+
+
+@dataclass(frozen=True, slots=True)
+class Measurement:
+    """The bytes of a server's data, measured after it had applied the log up to ``index``."""
+
+    data_bytes: int
+    limit_bytes: int
+    index: int
+
+
+class Loan:
+    """The memory that one statement, or one request's parameters, holds."""
+
+    __slots__ = (
+        "__weakref__",
+        "_pool",
+        "error",
+        "reserved",
+        "resident_before",
+        "size_bytes",
+        "transaction",
+    )
+
+    def __init__(self, pool: MemoryPool, transaction: OpenTransaction | None) -> None:
+        self._pool = pool
+        self.transaction = transaction
+        self.size_bytes = 0
+        self.reserved = 0, 0  # for one step: its bytes, and the server's memory when it began
+        self.resident_before = 0  # the server's memory when it was first found to be short
+        self.error: Callable[[], GraphError] | None = None  # once it is stopped to make room
+
+    @property
+    def total_bytes(self) -> int:
+        return self.size_bytes + self.reserved[0]
+
+    def resize(self, size_bytes: int, /) -> None:
+        """Set the size of the loan. Raises ``GraphError`` if the statement must stop."""
+        more, self.size_bytes = size_bytes - self.size_bytes, size_bytes
+        if self.transaction is not None and size_bytes > self.transaction.peak_bytes:
+            self.transaction.peak_bytes = size_bytes
+        if more >= 0:
+            self._pool.make_room(self, more)
+
+    def reserve(self, size_bytes: int, /) -> None:
+        """Reserve ``size_bytes`` more for a moment, or release them with 0.
+
+        Raises as ``resize``.
+        """
+        self.reserved = size_bytes, self._pool.resident_bytes()
+        if size_bytes:
+            self._pool.make_room(self, size_bytes)
+
+
+class _Chore:
+    """Periodic work that may take long, and so pauses for a multiple of its duration."""
+
+    def __init__(self, work: Callable[[], None], clock: Callable[[], float]) -> None:
+        self._work = work
+        self._clock = clock
+        self._ended_at, self._seconds = -inf, 0.0
+        self.due = False
+
+    def run(self, rest_times: float) -> None:
+        started = self._clock()
+        least = min(rest_times, _REST_TIMES_WHEN_SHORT) * self._seconds
+        rest = max(min(rest_times * self._seconds, _REST_SECONDS_MAX), least)
+        if self.due and started - self._ended_at >= rest:
+            self.due, self._ended_at = False, inf  # no other thread begins it meanwhile
+            self._work()
+            self._ended_at = self._clock()
+            self._seconds = self._ended_at - started
+
+
+class MemoryPool:
+    """Enforces a server's memory limit by stopping statements. Thread-safe.
+
+    ``limit_bytes`` is the operator's limit; 0 means the server's share of the machine.
+    """
+
+    def __init__(
+        self,
+        process: ProcessMemory,
+        clock: Callable[[], float],
+        transactions: OpenTransactions,
+        limit_bytes: int = 0,
+    ) -> None:
+        self._process = process
+        self._clock = clock
+        self._transactions = transactions
+        self._given_limit = limit_bytes
+        self.limit_bytes = limit_bytes or default_limit(process, 1)
+        self.measured = Measurement(0, self.limit_bytes, 0)
+        self._swept_stopped = 0
+        self.stopped = 0  # transactions, for lack of memory
+        self.readers_bytes = 0  # that reader processes hold for this server's queries
+        self.log_bytes = 0  # that the state machine has applied
+        # The state machine's ``RoomWatch`` sets these two: whether even a small write needs to ask,
+        # and what refuses so many more bytes of data.
+        self.refusing = False
+        self.admit: Callable[[int], None] = lambda _: None
+        self._mutex = threading.Lock()
+        self._loans: WeakSet[Loan] = WeakSet()
+        self._trim = _Chore(process.trim, clock)
+        self._collect = _Chore(process.collect, clock)
+        self._measured_at = self._stopped_at = self._freed_at = -inf
+        self._ending: WeakSet[Loan] = WeakSet()  # those of aborted transactions, at the last sweep
+        self._returnably = True  # see ``ProcessMemory.allocate_returnably``
+        self._growing_at = clock()
+        self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
+        self._collected = -inf, 0  # the time and ``log_bytes`` of the last such collection
+        self._swept = 0, 0  # the same at the last sweep
+        self._peak_bytes = 0  # the most resident bytes at a sweep, since they were last halved
+
+    def share_machine(self, servers: int) -> None:
+        """Set the default memory limit from the number of servers on this machine."""
+        self.limit_bytes = self._given_limit or default_limit(self._process, servers)
+
+    def resident_bytes(self) -> int:
+        return self._process.resident_bytes()
+
+    def lent_bytes(self) -> int:
+        """The bytes that running statements, open results and transactions report to hold."""
+        return sum(loan.total_bytes for loan in self._all_loans())
+
+    def can_spare(self, size_bytes: int) -> bool:
+        """Whether the server has memory for an optional copy of ``size_bytes``."""
+        return self.resident_bytes() + size_bytes <= SMALL_WRITES_PART * self.limit_bytes
+
+    def may_fill_index(self) -> bool:
+        """Whether the server has memory for more entries of an index that is being filled."""
+        return self.resident_bytes() <= INDEXES_PART * self.limit_bytes
+
+    def has_room_for_graph(self) -> bool:
+        """Whether another graph of any size that the servers admit fits beside the present one."""
+        room = (LAST_PART - SMALL_WRITES_PART) * self.limit_bytes
+        return self.measured.data_bytes - self._process.empty_bytes <= room
+
+    def _all_loans(self) -> list[Loan]:
+        with self._mutex:
+            return list(self._loans)
+
+    # ----------------------------------------------------------------- statements
+
+    def borrow(self, transaction: Any, /) -> Loan:
+        """Open an empty loan of memory for a statement of ``transaction``, or for other work."""
+        loan = Loan(self, transaction)
+        with self._mutex:
+            self._loans.add(loan)
+        return loan
+
+    def decode(self, context: RequestContext, decode: Callable[[RequestContext], T]) -> T:
+        """Decode a large request if there is room, and count what it takes for its transaction."""
+        bytes_max = _DECODED_PER_BYTE * context.request.size
+        loan, before = self.borrow(context.transaction), self.resident_bytes()
+        loan.resize(bytes_max)
+        decoded = decode(context)
+        loan.size_bytes = min(max(self.resident_bytes() - before, context.request.size), bytes_max)
+        if context.transaction is not None:
+            context.transaction.parameters_loan = loan
+        return decoded
+
+    def make_room(self, asking: Loan, more_bytes: int) -> None:
+        """Free memory for a loan, stopping a larger one if need be, or raise ``GraphError``."""
+        if asking.error is not None:
+            raise asking.error()
+        now = self._clock()
+        if not more_bytes and now - self._measured_at < _MEASURE_SECONDS:
+            return
+        self._trim.due = True
+        if more_bytes or self.resident_bytes() > self._swept[0] + _GROWING_BYTES:
+            self.expect_growth()
+        if asking.total_bytes >= _LARGE_BYTES:
+            self._freed_at = now
+        if self._excess(more_bytes) <= 0:
+            self._measured_at = now
+            return
+        self._release(_REST_TIMES_WHEN_SHORT)
+        spare = (LAST_PART - QUERIES_PART) * self.limit_bytes
+        if self._excess(more_bytes) > (spare if self._is_freeing() else 0):
+            self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
+        excess = self._excess(more_bytes)
+        if excess > (spare if self._is_freeing() else 0) and self._is_to_blame(asking):
+            size, asking.size_bytes = asking.total_bytes, max(asking.size_bytes - more_bytes, 0)
+            self._note_stop(size)
+            raise self._error(size)
+
+    def _is_freeing(self) -> bool:
+        """Whether a stopped statement is still releasing its memory."""
+        return self._clock() - self._stopped_at < _FREEING_SECONDS or bool(self._ending_bytes())
+
+    def _stop_larger(self, asking: Loan, excess: float) -> None:
+        """Stop the largest transactions that hold more than a loan, if that frees enough."""
+        least = max(asking.total_bytes, _LARGE_BYTES)
+        larger = [
+            (t, size) for t, size in self._holders() if size > least and t is not asking.transaction
+        ]
+        if not 0 < excess <= sum(size for _, size in larger):
+            return
+        for transaction, size in larger:
+            if excess > 0:
+                self._stop(transaction, size)
+                excess -= size
+        self._trim.run(0)
+
+    def _ending_bytes(self) -> int:
+        """The bytes that aborted transactions hold, which will be freed in a moment."""
+        return sum(loan.total_bytes for loan in self._all_loans() if _is_ending(loan))
+
+    def _is_to_blame(self, loan: Loan) -> bool:
+        """Whether a loan is large, or the server's memory has grown since it became short."""
+        resident = self.resident_bytes()
+        loan.resident_before = loan.resident_before or resident
+        grown = resident - loan.resident_before
+        return loan.total_bytes >= _LARGE_BYTES or grown > _GROWTH_PART * self.limit_bytes
+
+    def _excess(self, more_bytes: int) -> float:
+        """The bytes by which resident or lent memory would exceed the limit for queries."""
+        loans = self._all_loans()
+        promised = self.measured.data_bytes + sum(loan.total_bytes for loan in loans)
+        if steps := [loan.reserved for loan in loans if loan.reserved[0]]:
+            sizes, residents = zip(*steps, strict=True)
+            promised = max(promised, min(residents) + sum(sizes))
+        return max(self.resident_bytes() + more_bytes, promised) - self._queries_bytes_max()
+
+    def _queries_bytes_max(self) -> float:
+        """The resident memory of this process above which transactions are stopped."""
+        return QUERIES_PART * self.limit_bytes - self.readers_bytes
+
+    def _holders(self) -> list[tuple[OpenTransaction, int]]:
+        """Transactions that can be stopped, and their bytes: the largest first, then by age."""
+        sizes = {
+            transaction: _pending_bytes(transaction) for transaction in self._transactions.all()
+        }
+        for loan in self._all_loans():
+            if loan.transaction in sizes:
+                sizes[loan.transaction] += loan.total_bytes
+        found = [(t, size) for t, size in sizes.items() if not t.aborted and not _is_committing(t)]
+        return sorted(found, key=lambda item: (-item[1], item[0].began_at))
+
+    def _stop(self, transaction: OpenTransaction, size_bytes: int) -> None:
+        self._note_stop(size_bytes)
+        error = partial(self._error, size_bytes)
+        for loan in self._all_loans():
+            if loan.transaction is transaction:
+                loan.error = error
+        self._transactions.evict(transaction, error)
+
+    def _note_stop(self, size_bytes: int) -> None:
+        self.stopped += 1
+        self._stopped_at, self._trim.due = self._clock(), True
+        log.warning(
+            "a transaction is stopped for lack of memory",
+            held_mib=size_bytes // _MIB,
+            resident_mib=self.resident_bytes() // _MIB,
+            limit_mib=self.limit_bytes // _MIB,
+        )
+
+    def _error(self, size_bytes: int) -> GraphError:
+        return no_room(
+            f"The server has no memory left for this transaction, which needed {size_bytes // _MIB}"
+            f" MiB or more: its data takes {self.measured.data_bytes // _MIB} MiB of the limit of "
+            f"{self.limit_bytes // _MIB} MiB (--memory_limit), and all running queries share the "
+            "rest. Nothing of it was done. Try again later, return or collect less, or divide the "
+            "work into several transactions."
+        )
+
+    # ----------------------------------------------------------------- from time to time
+
+    def applying(self, entry_bytes: int) -> None:
+        """Count a log entry that is about to be applied, and prepare for a large one."""
+        self.log_bytes += entry_bytes
+        if entry_bytes > _LARGE_ENTRY_BYTES:
+            self.expect_growth()
+            self.freed()
+
+    def expect_growth(self) -> None:
+        """Allocate new objects so that their memory can be returned to the system later."""
+        self._growing_at = self._clock()
+        self._allocate_returnably(True)
+
+    def _allocate_returnably(self, returnably: bool) -> None:
+        with self._mutex:
+            if returnably != self._returnably:
+                self._returnably = returnably
+                self._process.allocate_returnably(returnably)
+
+    def release(self) -> None:
+        """Return all memory that is not in use, however long that takes."""
+        self._collect.due = self._trim.due = True
+        self._release(0)
+
+    def _release(self, rest_times: float) -> None:
+        self._trim.due |= self._collect.due
+        self._collect.run(rest_times)
+        self._trim.run(rest_times)
+
+    def freed(self) -> None:
+        """Record that much memory may have been freed, for the next sweeps to return."""
+        self._freed_at = self._clock()
+
+    def sweep(self, index: int) -> None:
+        """Return freed memory to the system, and measure the data as of log index ``index``."""
+        log_bytes, resident = self.log_bytes, self.resident_bytes()
+        self._choose_allocator(resident)
+        self._collect_if_halved(resident)
+        has_moved = abs(resident - self._swept[0]) > _IDLE_BYTES
+        self._trim.due |= has_moved or log_bytes != self._swept[1] or bool(self._loans)
+        self._return_freed(resident)
+        resident = self.resident_bytes()
+        self._swept = resident, log_bytes
+        self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
+        if (excess := resident - self._queries_bytes_max()) > 0:
+            self._evict(excess - self._ending_bytes())
+
+    def _is_calm(self) -> bool:
+        return self._clock() - self._growing_at > _GROWING_SECONDS
+
+    def _choose_allocator(self, resident: int) -> None:
+        if resident > self._swept[0] + _GROWING_BYTES or resident > _FILLED_PART * self.limit_bytes:
+            self.expect_growth()
+        elif self._is_calm() and self.lent_bytes() < _LARGE_BYTES:
+            self._allocate_returnably(False)
+
+    def _collect_if_halved(self, resident: int) -> None:
+        """Have garbage collected after large work, when that takes less time than the work did.
+
+        Only a collection empties Python's lists of free tuples, which then lie all over the heap.
+        """
+        self._peak_bytes = max(self._peak_bytes, resident)
+        if 2 * resident < self._peak_bytes:
+            self._peak_bytes, self._collect.due = resident, True
+
+    def _return_freed(self, resident: int) -> None:
+        short = resident > LARGE_WRITES_PART * self.limit_bytes
+        # A loan that outlasts its transaction is held by a cycle of references. So may be the graph
+        # that a stopped statement read.
+        self._collect.due |= bool(self._ending) or (short and self.stopped > self._swept_stopped)
+        self._swept_stopped = self.stopped
+        # Any cycle may keep an old state of the graph, with an index that was dropped since.
+        when, log_bytes = self._collected
+        if short and log_bytes != self.log_bytes and self._clock() - when > _COLLECT_SECONDS:
+            self._collect.due, self._collected = True, (self._clock(), self.log_bytes)
+        self._ending = WeakSet(filter(_is_ending, self._all_loans()))
+        # What large work has freed would count as data until it is returned.
+        after_large_work = self._clock() - self._freed_at < _GROWING_SECONDS
+        self._trim.due |= after_large_work or self._collect.due
+        self._collect.run(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
+        if self._is_calm() or resident > _AMPLE_PART * self.limit_bytes:
+            self._trim.run(_REST_TIMES_WHEN_SHORT if short or after_large_work else _REST_TIMES)
+
+    def _data_bytes(self, resident: int, log_bytes: int) -> int:
+        """Tell data from what queries hold: it has grown only as far as the log explains."""
+        if not self._loans or resident < self._quiet[0]:
+            self._quiet = resident, log_bytes
+        before, log_before = self._quiet
+        explained = before + _DATA_PER_LOG_BYTE * (log_bytes - log_before)
+        return min(max(resident - self.lent_bytes(), before), explained)
+
+    def _evict(self, excess: float) -> None:
+        """Stop large or old transactions that request no memory, to free ``excess`` bytes.
+
+        Even one that holds little keeps the state of the graph at which it began.
+        """
+        old = self._clock() - _OLD_SECONDS
+        for transaction, size in self._holders():
+            if excess > 0 and (size >= _LARGE_BYTES or transaction.began_at < old):
+                self._stop(transaction, size)
+                excess -= max(size, _LARGE_BYTES)
+
+
+def _is_ending(loan: Loan) -> bool:
+    return loan.transaction is not None and loan.transaction.aborted is not None
+
+
+def _is_committing(transaction: OpenTransaction) -> bool:
+    return transaction.stage is Stage.EXECUTED
+
+
+def _pending_bytes(transaction: OpenTransaction) -> int:
+    work = transaction.work
+    return 0 if work is None else _STEP_BYTES * len(work.write_set.steps)

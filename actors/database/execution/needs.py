@@ -1,0 +1,238 @@
+"""What each request, statement and call needs of its user. ``rights.Guard`` checks it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, TypeAlias
+
+from msgspec.structs import replace
+
+from rayft.actors.database.databases import changes
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.statements.rules import PROCEDURE_RULES, RULES, Need, OpenTo
+from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.syntax import Mode, commands
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.engine import Prepared
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
+
+__all__ = [
+    "OPERATIONS",
+    "RAW_ACTIONS",
+    "Demand",
+    "actions_for",
+    "database_need",
+    "needs_of",
+    "privileges_for_databases",
+    "rights_for",
+]
+
+_P: Final = PrivilegeAction
+# A right or privilege, and the procedure or function that needs it; empty for the statement itself.
+Demand: TypeAlias = tuple[Right | PrivilegeAction, str]
+
+# These give out data without the engine's filter, so nothing may be hidden from their user.
+RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES})
+
+# Before a request's database is known, a right or privilege in a database means only that the user
+# must have some privilege.
+OPERATIONS: Final[Mapping[type[Request], Need]] = {
+    requests.Run: Right.READ,  # and what ``rights_for`` says of the query
+    requests.Pull: Right.READ,
+    requests.Discard: Right.READ,
+    requests.Begin: OpenTo.USER,  # drivers change passwords inside of transactions, too
+    requests.Commit: OpenTo.USER,  # and what its queries needed, again
+    requests.Rollback: OpenTo.GATEWAY,
+    requests.Release: OpenTo.GATEWAY,
+    requests.Outcome: OpenTo.GATEWAY,
+    requests.Cancel: OpenTo.GATEWAY,
+    requests.Vouch: OpenTo.GATEWAY,
+    requests.Unknown: OpenTo.GATEWAY,  # nothing comes of it
+    requests.Identify: OpenTo.GATEWAY,
+    requests.ShowLanguage: OpenTo.USER,
+    requests.FindDatabase: OpenTo.USER,
+    requests.ShowDatabases: OpenTo.USER,
+    requests.ShowBranches: OpenTo.USER,
+    requests.ShowPast: OpenTo.USER,
+    requests.ReadPart: Right.READ,  # as RUN
+    # The leader checks these by what they ask for.
+    requests.ChangeDatabases: Right.READ,
+    requests.ChangeUsers: Right.READ,
+    # The requests of commands need what the table of commands says.
+    requests.RaftInfo: RULES[commands.ShowRaftInfo].need,
+    requests.StorageInfo: RULES[commands.ShowStorageInfo].need,
+    requests.EraseDeletedData: RULES[commands.EraseDeletedData].need,
+    requests.FreeMemory: RULES[commands.FreeMemory].need,
+    requests.Administer: RULES[commands.AddServer].need,
+    requests.Settle: RULES[commands.ShowOutcome].need,
+    requests.Backup: RULES[commands.BackupDatabase].need,
+    requests.Restore: RULES[commands.RestoreDatabase].need,
+    requests.BackupLog: RULES[commands.BackupLog].need,
+    requests.ShowTransactions: RULES[commands.ShowTransactions].need,
+    requests.Terminate: RULES[commands.TerminateTransactions].need,
+    requests.QueryStatistics: RULES[commands.ShowQueryStatistics].need,
+    requests.Restart: RULES[commands.RestartServer].need,
+    requests.ShowUsers: RULES[commands.ShowUsers].need,
+    requests.ShowMyself: RULES[commands.ShowCurrentUser].need,
+    requests.ChangeOwnPassword: RULES[commands.ChangeOwnPassword].need,
+    requests.ChangeLog: PROCEDURE_RULES["rayft.follow.begin"].need,
+    requests.SetLanguage: _P.SET_DATABASE_LANGUAGE,
+    requests.Register: PROCEDURE_RULES["rayft.handle.register"].need,
+}
+_SHOWING: Final[Mapping[str, tuple[Need, ...]]] = {
+    "users": (_P.SHOW_USER,),
+    "roles": (_P.SHOW_ROLE,),
+    "members": (_P.SHOW_ROLE, _P.SHOW_USER),
+    "privileges": (_P.SHOW_PRIVILEGE,),
+}
+_MODE_BYTES_MAX: Final = 100  # of a ``ChangeLog`` request that only sets the mode
+
+
+def needs_of(request: Request) -> tuple[Need, ...]:
+    """What a request needs before its database is known."""
+    if type(request) is requests.Begin:
+        return (OpenTo.USER,) if request.statement is None else (Right.READ,)
+    need = OPERATIONS.get(type(request), OpenTo.CLUSTER)
+    if isinstance(need, OpenTo) or need is Right.READ:
+        return (need,)
+    match request:
+        case requests.Administer(query="SHOW SERVERS"):
+            return (RULES[commands.ShowServers].need,)
+        case requests.Restore():  # it replaces a database
+            return need, _P.CREATE_DATABASE
+        case requests.QueryStatistics(reset=True):
+            return (RULES[commands.ResetQueryStatistics].need,)
+        case requests.ShowUsers():
+            of_users = (need,) if request.users or request.with_hashes else ()
+            hashes = (Right.ADMINISTER,) if request.with_hashes else ()
+            return *_SHOWING.get(request.wanted, (OpenTo.CLUSTER,)), *of_users, *hashes
+        case requests.ChangeLog(change=change) if len(change) <= _MODE_BYTES_MAX:
+            if decode_parameters(change, DIALECTS[0]).keys() <= {"mode", "branch"}:
+                return (_P.ALTER_DATABASE,)
+    return (need,)
+
+
+def database_need(request: Request) -> Need | None:
+    """What a request needs in the database that it names; None if its need on the DBMS suffices.
+
+    ``OpenTo.USER`` means that the user must be allowed to know of the database.
+    """
+    match request:
+        case requests.FindDatabase() | requests.ShowLanguage() | requests.Begin(statement=None):
+            return OpenTo.USER
+        case requests.Restore() | requests.ChangeLog() | requests.SetLanguage():
+            return None
+        case requests.Backup() | requests.Settle() | requests.QueryStatistics():
+            return OPERATIONS[type(request)]
+    return Right.READ
+
+
+def privileges_for_databases(change: changes.Change) -> list[PrivilegeAction]:
+    """The privileges that a statement about databases or aliases needs."""
+    replaces = getattr(change, "if_taken", None) is changes.IfTaken.REPLACE
+    match change:
+        case changes.CreateDatabase():
+            needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: replaces}
+        case changes.ResetDatabase():  # as a restore
+            needed = {_P.CREATE_DATABASE: True, _P.DROP_DATABASE: True}
+        case changes.DropDatabase():
+            needed = {_P.DROP_DATABASE: True, _P.DROP_ALIAS: change.with_aliases}
+        case changes.AlterDatabase():
+            needed = {
+                _P.START: change.online is True,
+                _P.STOP: change.online is False,
+                _P.SET_DATABASE_ACCESS: change.read_only is not None,
+                _P.SET_DATABASE_LANGUAGE: change.language is not None,
+            }
+            finer = dict.fromkeys(("online", "read_only", "language"))
+            rest = replace(change, **finer)
+            needed[_P.ALTER_DATABASE] = rest != type(change)(change.name) or not any(
+                needed.values()
+            )
+        case changes.CreateAlias():
+            needed = {_P.CREATE_ALIAS: True, _P.DROP_ALIAS: replaces}
+        case changes.AlterAlias():
+            needed = {_P.ALTER_ALIAS: True}
+        case changes.DropAlias():
+            needed = {_P.DROP_ALIAS: True}
+        case _:
+            needed = {_P.ALTER_DATABASE: True}
+    return [action for action, is_needed in needed.items() if is_needed]
+
+
+# --------------------------------------------------------------------- statements
+
+_KINDS: Final[Mapping[str, tuple[Demand, ...]]] = {
+    "read": ((Right.READ, ""),),
+    "show": ((Right.READ, ""),),
+    "write": ((Right.WRITE, ""),),
+}
+_SCHEMA: Final = {
+    ("create", "index"): _P.CREATE_INDEX,
+    ("drop", "index"): _P.DROP_INDEX,
+    ("create", "constraint"): _P.CREATE_CONSTRAINT,
+    ("drop", "constraint"): _P.DROP_CONSTRAINT,
+}
+_RIGHTS: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
+    Right.READ: (),
+    Right.WRITE: (_P.WRITE,),
+    Right.LOAD: (_P.LOAD,),
+    Right.SCHEMA: tuple(_SCHEMA.values()),
+    Right.ADMINISTER: (_P.EXECUTE_ADMIN,),
+}
+# The procedures that need other privileges than their right says. SHOW is a procedure, too.
+_PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
+    **dict.fromkeys(("db.cdc.query", "rayft.changes.records"), (_P.READ_CHANGES,)),
+    "db.createIndex": (_P.CREATE_INDEX,),
+    "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
+    "db.createUniquePropertyConstraint": (_P.CREATE_CONSTRAINT,),
+    "db.constraints": (_P.SHOW_CONSTRAINT,),
+    **dict.fromkeys(
+        (
+            "db.indexes",
+            "@show indexes",
+            "@show index info",
+            "@show vector index info",
+            "vector_search.show_index_info",
+        ),
+        (_P.SHOW_INDEX,),
+    ),
+    **dict.fromkeys(
+        ("@show constraints", "@show constraints (cypher 25)", "@show constraint info"),
+        (_P.SHOW_CONSTRAINT,),
+    ),
+    **dict.fromkeys(
+        ("@show schema info", "@show dump", "apoc.schema.nodes", "apoc.schema.relationships"),
+        (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT),
+    ),
+}
+
+
+def rights_for(prepared: Prepared) -> tuple[Demand, ...]:
+    """What the text of a query shows it to need. A plan needs only reading."""
+    if prepared.mode is Mode.EXPLAIN:
+        return _KINDS["read"]
+    if prepared.kind == "schema":
+        command = prepared.schema_command
+        return ((_SCHEMA.get((command.action, command.target), Right.SCHEMA), ""),)
+    shape = prepared.shape
+    if not (shape.analysed.calls or shape.analysed.functions):
+        return _KINDS[prepared.kind]
+    return (
+        *_KINDS["read" if prepared.only_catalog else prepared.kind],
+        *((shape.procedures[name].right, name) for name in sorted(shape.analysed.calls)),
+        *((Right.READ, name + FUNCTION_SUFFIX) for name in shape.analysed.functions),
+    )
+
+
+def actions_for(need: Right | PrivilegeAction, name: str) -> list[tuple[PrivilegeAction, str]]:
+    """The privileges that a demand comes to, each with the name that it must cover, if any."""
+    own = (need,) if isinstance(need, PrivilegeAction) else _PROCEDURES.get(name, _RIGHTS[need])
+    actions = [(action, "") for action in (_P.ACCESS, *own)]
+    if name.endswith(FUNCTION_SUFFIX):
+        actions.append((_P.EXECUTE_FUNCTION, name.removesuffix(FUNCTION_SUFFIX)))
+    elif name and " " not in name:  # other names stand for clauses, such as "@load csv"
+        actions.append((_P.EXECUTE_PROCEDURE, name.removeprefix("@")))
+    return actions

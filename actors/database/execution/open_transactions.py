@@ -1,0 +1,224 @@
+"""What a server remembers between two requests: open transactions and their cursors.
+
+Both are known by their gateway and the id of the request that made them. They belong to a client's
+connection and go with it, and they are closed when they are not used for a while.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable
+from itertools import islice
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.failures import (
+    no_room,
+    terminated,
+    timed_out,
+    transaction_gone,
+)
+from rayft.actors.database.execution.results import Cursor, ReaderCursor
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["OpenTransactions"]
+
+# A request that was never answered is forgotten so long after its deadline.
+FORGET_SECONDS = 60.0
+
+Reason = Callable[[], GraphError]
+
+
+class OpenTransactions:
+    """The open transactions and cursors of a server. Thread-safe.
+
+    ``send`` passes replies to a gateway.
+    """
+
+    def __init__(self, send: Callable[[int, list[Reply]], None]) -> None:
+        self._send = send
+        self._mutex = threading.Lock()
+        self._open: dict[tuple[int, int], OpenTransaction] = {}
+        self._explicit = 0
+        self._cursors: dict[tuple[int, int], Cursor | ReaderCursor] = {}
+        # Why the last transactions and cursors were closed whose time was up, or that were evicted.
+        self._reasons: deque[tuple[tuple[int, int], Reason]] = deque(maxlen=limits.TRANSACTIONS_MAX)
+
+    def open(self, context: RequestContext) -> OpenTransaction:
+        """Open the transaction that a request begins. Raises ``GraphError`` if there is no room."""
+        request, now = context.request, context.received
+        transaction = OpenTransaction(
+            context.gateway, request, context.database, now, context.deadline, now, running=request
+        )
+        if type(request) is Begin:
+            transaction.autocommit = request.autocommit
+            transaction.may_write = not (
+                request.autocommit or request.read_only or context.position
+            )
+            transaction.position = context.position
+            transaction.idempotency_key = request.idempotency_key
+        key = context.gateway, request.id
+        if earlier := self._open.get(key):  # its gateway has given up on it, and sends it again
+            self.close(earlier)
+        with self._mutex:
+            if not transaction.autocommit and self._is_full_for(transaction.database):
+                raise no_room(
+                    f"This server has {limits.TRANSACTIONS_MAX} open transactions. Commit or roll "
+                    "back some."
+                )
+            self._explicit += not transaction.autocommit
+            self._open[key] = context.transaction = transaction
+        return transaction
+
+    def _is_full_for(self, database: Database) -> bool:
+        """Whether a database may open no further explicit transaction. Call with the mutex."""
+        most = limits.TRANSACTIONS_MAX
+        if not most <= self._explicit < 2 * most:
+            return self._explicit >= most
+        own = sum(t.database is database and not t.autocommit for t in self._open.values())
+        return own * limits.BUSY_DATABASE_PARTS >= most
+
+    def have_begun(self, count: int, since: float) -> bool:
+        """Whether at least ``count`` of the open transactions began after the time ``since``."""
+        with self._mutex:
+            oldest = next(islice(reversed(self._open.values()), count - 1, None), None)
+        return oldest is not None and oldest.began_at > since
+
+    def find(self, gateway: int, identity: int) -> OpenTransaction | None:
+        return self._open.get((gateway, identity))
+
+    def why_gone(self, gateway: int, identity: int) -> GraphError:
+        """The error for a transaction that is not found."""
+        return (self._reason(gateway, identity) or transaction_gone)()
+
+    def _reason(self, gateway: int, identity: int) -> Reason | None:
+        with self._mutex:
+            return dict(self._reasons).get((gateway, identity))
+
+    def all(self) -> list[OpenTransaction]:
+        with self._mutex:
+            return list(self._open.values())
+
+    def oldest_write_versions(self) -> dict[Database, int]:
+        """For each database, the oldest version that is read by a transaction that may write."""
+        oldest: dict[Database, int] = {}
+        for transaction in self.all():
+            if transaction.may_write and (view := transaction.view) is not None:
+                database = transaction.database
+                oldest[database] = min(view.version, oldest.get(database, view.version))
+        return oldest
+
+    # ----------------------------------------------------------------- cursors
+
+    def add_cursor(self, cursor: Cursor | ReaderCursor) -> None:
+        """Keep a cursor until its transaction closes. Raises ``GraphError`` at the cursor limit."""
+        transaction = cursor.transaction
+        with self._mutex:
+            if len(self._cursors) >= limits.CURSORS_MAX:
+                raise no_room(
+                    f"This server holds {limits.CURSORS_MAX} open results. Read results to their "
+                    "end, or close them."
+                )
+            if self._open.get((transaction.gateway, transaction.request.id)) is transaction:
+                self._cursors[transaction.gateway, cursor.id] = cursor
+                transaction.cursors.add(cursor.id)
+
+    def cursor(self, gateway: int, identity: int) -> Cursor | ReaderCursor:
+        """Look up an open cursor. Raises ``GraphError`` if there is none."""
+        cursor = self._cursors.get((gateway, identity))
+        if cursor is None:
+            if reason := self._reason(gateway, identity):
+                raise reason()
+            raise GraphError(
+                "The result is no longer open: it was not read for too long, or its transaction "
+                "ended. Run the query again.",
+                code=codes.LEADER_SWITCH,
+            )
+        return cursor
+
+    def remove_cursor(self, cursor: Cursor | ReaderCursor) -> None:
+        with self._mutex:
+            self._cursors.pop((cursor.transaction.gateway, cursor.id), None)
+            cursor.transaction.cursors.discard(cursor.id)
+
+    # ----------------------------------------------------------------- ending
+
+    def abort(self, transaction: OpenTransaction, reason: Reason) -> None:
+        """Abort a transaction, unless its writes are executed already.
+
+        The transaction stays open, so that its next request is told why.
+        """
+        if transaction.aborted is not None or transaction.stage is Stage.EXECUTED:
+            return
+        transaction.aborted = reason
+        if transaction.has_locks:
+            transaction.database.locks.release(transaction)
+        if transaction.unwritten:  # or its gateway would answer COMMIT by itself
+            self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
+        if (on_end := transaction.on_end) is not None:
+            on_end(transaction)
+
+    def evict(self, transaction: OpenTransaction, reason: Reason) -> None:
+        """Abort a transaction, and release what it holds before its client's next request."""
+        self.abort(transaction, reason)
+        if transaction.running is None and transaction.is_aborted():
+            self._remember(transaction, reason)
+            self.close(transaction)
+
+    def _remember(self, transaction: OpenTransaction, reason: Reason) -> None:
+        with self._mutex:
+            for identity in {transaction.request.id, *transaction.cursors}:
+                self._reasons.append(((transaction.gateway, identity), reason))
+
+    def close(self, transaction: OpenTransaction, reason: Reason = transaction_gone) -> None:
+        """Forget a transaction with its cursors and locks, and stop what it is running."""
+        transaction.aborted = transaction.aborted or reason
+        key = transaction.gateway, transaction.request.id
+        with self._mutex:
+            if self._open.get(key) is transaction:
+                del self._open[key]
+                self._explicit -= not transaction.autocommit
+                for identity in transaction.cursors:
+                    self._cursors.pop((transaction.gateway, identity), None)
+        # Their limits refer to the transaction, and a cycle would keep the root for longer.
+        transaction.work = transaction.recording = transaction.parameters_loan = None
+        if transaction.has_locks:
+            transaction.database.locks.release(transaction)
+        if (on_end := transaction.on_end) is not None:
+            on_end(transaction)
+
+    def close_clients(self, gateway: int, connection: int | None = None) -> None:
+        """Close the transactions of a connection that is gone, or those of a whole gateway."""
+        for transaction in self.all():
+            of_connection = connection in (None, transaction.request.connection)
+            if transaction.gateway == gateway and of_connection:
+                self.close(transaction, terminated)
+
+    def close_writers(self) -> None:
+        """Close the transactions that may write, since this server no longer leads."""
+        for transaction in self.all():
+            if transaction.may_write and transaction.view is not None:
+                self.abort(transaction, transaction_gone)
+                self.close(transaction)
+
+    def sweep(self, now: float) -> None:
+        """Close the transactions whose time is up, or that were not used for too long."""
+        for transaction in self.all():
+            if transaction.autocommit:
+                idle_max, late = limits.CURSOR_IDLE_SECONDS_MAX, False
+            else:
+                idle_max = limits.TRANSACTION_IDLE_SECONDS_MAX
+                late = transaction.deadline < now and transaction.stage is not Stage.EXECUTED
+            idle_since = transaction.used_at
+            if transaction.running is not None:
+                idle_since, idle_max = max(idle_since, transaction.deadline), FORGET_SECONDS
+            if late:
+                self._remember(transaction, timed_out)
+            if late or idle_since + idle_max < now:
+                self.abort(transaction, timed_out if late else transaction_gone)
+                self.close(transaction)

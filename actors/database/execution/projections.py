@@ -1,0 +1,69 @@
+"""What a server adds to the procedures of ``gds``: who calls them, and in which access mode.
+
+Projections are replicated, so only the leader can change them. But clients do that in read mode,
+too. A server refuses such a statement with ``CHANGES_CATALOG``, and the gateway begins the
+transaction again on the leader, with ``Begin.catalog_only``.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.past.states import Window, listed_states
+from rayft.actors.database.rpc.requests import Begin
+from rayft.graph.cypher.runtime.budget import Caller
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.engine import Prepared
+from rayft.graph.errors import CypherError, GraphError
+from rayft.graph.gds.names import CHANGES_CATALOG
+from rayft.graph.transaction import ACCESS_MODE
+
+__all__ = ["caller_of", "changes_only_catalog", "check_catalog_access"]
+
+_READ_MODE = (
+    "Writing in read access mode is not allowed. Use a session or transaction with write access."
+)
+
+
+def caller_of(transaction: OpenTransaction, guard: Guard, window: Window | None) -> Caller:
+    """The user and the database of a transaction. ``window`` is that database's past."""
+    request = transaction.request
+    statement = getattr(transaction.running or request, "statement", None)
+    base, record = transaction.database.base, transaction.database.record
+    return Caller(
+        guard.name(request),
+        guard.administers(request),
+        transaction.database.name,
+        "" if statement is None else statement.query,
+        partial(setattr, transaction, "job"),
+        None if base is None else base.recent_root,
+        guard.sees_schema(request, record),
+        transaction.present,
+        window and partial(listed_states, window),
+        identity=guard.identity(request),
+        name_of=guard.users.name_of,
+    )
+
+
+def changes_only_catalog(context: RequestContext) -> bool:
+    """Whether an autocommit statement or a COMMIT changes projections, and leaves the graph alone.
+
+    A read-only database and a standby take such a write.
+    """
+    if context.prepared is not None:
+        return context.prepared.only_catalog
+    work = None if context.transaction is None else context.transaction.work
+    return work is not None and bool(work.write_set.projections) and not work.write_set.steps
+
+
+def check_catalog_access(prepared: Prepared, context: RequestContext) -> None:
+    """Raise ``GraphError`` if a statement must go to the leader, or writes more than it may."""
+    begin = None if context.transaction is None else context.transaction.request
+    if type(begin) is not Begin or prepared.mode is Mode.EXPLAIN:
+        return
+    if begin.read_only and prepared.only_catalog:
+        raise CypherError(_READ_MODE, detail=CHANGES_CATALOG, code=ACCESS_MODE)
+    if begin.catalog_only and prepared.kind in ("write", "schema") and not prepared.only_catalog:
+        raise GraphError(_READ_MODE, code=ACCESS_MODE)

@@ -1,0 +1,282 @@
+"""Counts the statements that a server answers, and logs the slow, failed and terminated ones.
+
+The executor passes each reply to ``record``. For a small statement that costs one lookup and a few
+additions, since its text is masked only once for each plan. The time of a statement lasts from the
+arrival of its request to the reply. A result that is read in several requests adds their times, so
+the time that a client takes between them does not count.
+
+No value of a user is recorded. Texts are masked, a plan shows only operators and names, parameters
+and error messages are left out, and a text that could not be prepared is not shown at all: it may
+be a misspelled command with a password that lacks its quotes.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any, Final
+
+from msgspec import structs
+
+from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
+from rayft.actors.database.execution.context import UNBOUND, RequestContext
+from rayft.actors.database.execution.database import Databases
+from rayft.actors.database.execution.failures import for_client
+from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
+from rayft.actors.database.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Request, Run
+from rayft.actors.database.statements.query_totals import Totals, query_id
+from rayft.actors.database.statements.transaction_rows import transaction_name
+from rayft.actors.database.storage.damage import DamageError
+from rayft.bolt import status as codes
+from rayft.graph.cypher.explain import outline
+from rayft.graph.cypher.index_advice import AdvisedIndex, advised_indexes
+from rayft.graph.cypher.masking import ALL_LITERALS, masked_text
+from rayft.graph.cypher.prepared import Prepared, Shape
+from rayft.graph.cypher.syntax import Query
+from rayft.graph.storage.store import Root
+
+__all__ = ["LINES_PER_SECOND_MAX", "TEXTS_MAX", "QueryLog"]
+
+# So many totals, each of one text in one database, fit into one reply. A tenth of them is dropped
+# to make room.
+TEXTS_MAX: Final = 1_000
+_DROPPED: Final = TEXTS_MAX // 10
+# Each time that texts are dropped, the time of earlier calls counts less by this factor.
+_DECAY: Final = 0.9
+# For each outcome. When all statements are slow, writing about them must not slow them further.
+LINES_PER_SECOND_MAX: Final = 50
+# A statement that runs this long may be scanning, and is worth the planning that advice takes.
+_EXAMINED_SECONDS: Final = 0.002
+_PLAN_CHARS_MAX: Final = 2_000
+_QUERY_CHARS_MAX: Final = 4_000
+# The engine keeps no plans of longer texts, so their masked form is not kept either.
+_KEPT_CHARS_MAX: Final = 16_384
+
+_STATEMENTS: Final = frozenset((Begin, Run, ReadPart))
+_DONE: Final = Status.DONE
+
+
+class _Entry(Totals, gc=False):
+    """The totals of one query text in one database, with details that only this server needs."""
+
+    indexes: tuple[AdvisedIndex, ...] = ()
+    plan_identity: int = 0  # of the plan that ``plan`` and ``indexes`` belong to
+    weight: float = 0.0  # the decayed time as of ``weighed_seconds``
+    weighed_seconds: float = 0.0
+
+
+@dataclass(slots=True)
+class _Call:
+    """One call of a statement, with the time and the rows of its requests so far."""
+
+    context: RequestContext
+    query: str
+    seconds: float = 0.0
+    run_seconds: float = 0.0
+    rows: int = 0
+    memory_bytes: int = 0
+
+
+class QueryLog:
+    """Totals the statements of a server, and logs the slow ones. Thread-safe.
+
+    Args:
+        slow_seconds: a statement that takes at least this long is logged.
+        write: takes the fields of one line of the log.
+        user_name: returns the name of the user who has sent a request.
+    """
+
+    def __init__(
+        self,
+        slow_seconds: float,
+        write: Callable[[dict[str, Any]], None],
+        user_name: Callable[[Request], str],
+    ) -> None:
+        self._slow_seconds = slow_seconds
+        self._write = write
+        self._user_name = user_name
+        self._lock = threading.Lock()
+        self._entries: dict[tuple[int, str], _Entry] = {}  # by the database's number and the text
+        # The statements that have a cursor, by gateway and cursor.
+        self._unread: dict[tuple[int, int], _Call] = {}
+        self._second_began = 0.0
+        self._lines: dict[str, int] = {}  # in this second, by outcome
+
+    def record(self, context: RequestContext, reply: Reply, now: float) -> None:
+        """Count the reply to a request in its statement's totals."""
+        request, seconds = context.request, now - context.received
+        if type(request) in _STATEMENTS and context.statement is not None:
+            query = _query_of(context.prepared)
+        elif type(request) is Commit:
+            query = "COMMIT"
+        else:
+            if type(request) is Pull or type(request) is Discard:
+                call = self._unread.pop((context.gateway, request.cursor), None)
+                if call is not None:
+                    self._add(call, context, reply, now)
+            return
+        entry = self._entries.get((context.database.record.number, query))
+        run_seconds = context.run_seconds
+        is_small = seconds < self._slow_seconds and run_seconds < _EXAMINED_SECONDS
+        if entry is not None and is_small and reply.status is _DONE:
+            # This needs no lock, because the interpreter does not switch threads within it.
+            entry.calls += 1
+            entry.rows += reply.rows
+            entry.seconds += seconds
+            entry.wait_seconds += seconds - run_seconds
+            if seconds > entry.max_seconds:
+                entry.max_seconds = seconds
+        elif reply.status in SUCCESSES or reply.status is Status.FAILED:  # others are sent again
+            self._add(_Call(context, query), context, reply, now)
+
+    def sweep(self, now: float) -> None:
+        """Finish the statements whose results were abandoned, and report dropped log lines."""
+        for key, call in self._unread.copy().items():
+            transaction = call.context.transaction
+            assert transaction is not None, "a cursor belongs to one"
+            if transaction.aborted is not None and self._unread.pop(key, None) is not None:
+                code = transaction.aborted().code
+                self._finish(call, code if code == codes.TRANSACTION_TERMINATED else "")
+        if now - self._second_began >= 1:
+            with self._lock:
+                lines, self._lines, self._second_began = self._lines, {}, now
+            for outcome, count in lines.items():
+                if count > LINES_PER_SECOND_MAX:
+                    self._write(
+                        {"outcome": outcome, "lines_left_out": count - LINES_PER_SECOND_MAX}
+                    )
+
+    def totals(
+        self, databases: Databases, may_see: Callable[[DatabaseRecord], bool]
+    ) -> list[dict[str, Any]]:
+        """Return the ``Totals`` in the databases that a user ``may_see``, as dictionaries."""
+        with self._lock:
+            entries = list(self._entries.items())
+        found = []
+        for (number, _), entry in entries:
+            database = databases.system if number == SYSTEM.number else databases.get(number)
+            if database is None or not may_see(database.record):
+                continue
+            missing = []
+            if entry.indexes:
+                with suppress(DamageError):
+                    root = database.recent_root()
+                    missing = [index for index in entry.indexes if not index.exists(root)]
+            fields = structs.asdict(entry)
+            fields |= {"database": database.name, "advice": "; ".join(map(str, missing))}
+            found.append({name: fields[name] for name in Totals.__struct_fields__})
+        return found
+
+    def reset(self) -> None:
+        """Forget all totals."""
+        with self._lock:
+            self._entries = {}
+
+    def _add(self, call: _Call, context: RequestContext, reply: Reply, now: float) -> None:
+        """Add a request's time and rows to its call, and finish the call unless rows are left."""
+        call.seconds += now - context.received
+        call.run_seconds += context.run_seconds
+        call.rows += reply.rows
+        if (transaction := context.transaction) is not None:
+            call.memory_bytes = max(call.memory_bytes, transaction.peak_bytes)
+            transaction.peak_bytes = 0
+        if reply.status in (Status.MORE, Status.PARTIAL):
+            self._unread[call.context.gateway, call.context.request.id] = call
+        else:
+            self._finish(call, reply.head.decode() if reply.status is Status.FAILED else "")
+
+    def _finish(self, call: _Call, code: str) -> None:
+        """Count a statement that has ended, and log it if it is slow or has an error code."""
+        context, query = call.context, call.query
+        is_slow = call.seconds >= self._slow_seconds
+        with self._lock:
+            entry = self._entry(context.database.record.number, query) if query else _Entry("")
+            entry.calls += 1
+            entry.failures += bool(code)
+            entry.slow_calls += is_slow
+            entry.rows += call.rows
+            entry.seconds += call.seconds
+            entry.wait_seconds += call.seconds - call.run_seconds
+            entry.max_seconds = max(entry.max_seconds, call.seconds)
+            entry.max_memory_bytes = max(entry.max_memory_bytes, call.memory_bytes)
+        if context.prepared and (call.run_seconds >= _EXAMINED_SECONDS or is_slow):
+            _examine(entry, context.prepared.shape, _root_of(context))
+        if is_slow or code:
+            self._log(call, entry, code)
+
+    def _entry(self, number: int, query: str) -> _Entry:
+        entries, key = self._entries, (number, query)
+        if key not in entries and len(entries) >= TEXTS_MAX:
+            for entry in entries.values():
+                entry.weight = entry.weight * _DECAY + entry.seconds - entry.weighed_seconds
+                entry.weighed_seconds = entry.seconds
+            for lightest in sorted(entries, key=lambda one: entries[one].weight)[:_DROPPED]:
+                del entries[lightest]
+        return entries.get(key) or entries.setdefault(key, _Entry(query))
+
+    def _log(self, call: _Call, entry: _Entry, code: str) -> None:
+        context, transaction = call.context, call.context.transaction
+        terminated = code == codes.TRANSACTION_TERMINATED
+        outcome = "terminated" if terminated else "failed" if code else "slow"
+        with self._lock:
+            count = self._lines[outcome] = self._lines.get(outcome, 0) + 1
+        if count > LINES_PER_SECOND_MAX:
+            return
+        is_bound = context.bound_in != UNBOUND
+        began_with = context.request if transaction is None else transaction.request
+        self._write(
+            {
+                "outcome": outcome,
+                "error": code or None,
+                "query": entry.query or None,
+                "query_id": query_id(entry.query) if entry.query else None,
+                "user": self._user_name(context.request) or None,
+                "database": context.database.name if is_bound else context.request.database,
+                "transaction": transaction_name(context.gateway, began_with.id),
+                "time_ms": round(call.seconds * 1000, 3),
+                "wait_time_ms": round((call.seconds - call.run_seconds) * 1000, 3),
+                "rows": call.rows,
+                "memory_bytes": call.memory_bytes,
+                "plan": entry.plan.splitlines(),
+                "advice": [str(index) for index in entry.indexes],
+            }
+        )
+
+
+def _query_of(prepared: Prepared | None) -> str:
+    """Return a statement's text with its literals masked, the same for all with one plan."""
+    if prepared is None:
+        return ""
+    text = prepared.shape.text or prepared.text
+    return _kept_masked(text) if len(text) <= _KEPT_CHARS_MAX else _masked(text)
+
+
+def _masked(text: str) -> str:
+    masked = masked_text(text, ALL_LITERALS)
+    return masked if len(masked) <= _QUERY_CHARS_MAX else masked[:_QUERY_CHARS_MAX] + " ..."
+
+
+_kept_masked = lru_cache(maxsize=TEXTS_MAX)(_masked)
+
+
+def _examine(entry: _Entry, shape: Shape, root: Root | None) -> None:
+    """Store a statement's plan and index advice in its entry, once for each plan."""
+    if root is None or not isinstance(shape.statement, Query):
+        return
+    try:
+        plan = shape.executable(root).plan
+        if id(plan) != entry.plan_identity:
+            entry.plan_identity = id(plan)
+            entry.plan = outline(plan)[:_PLAN_CHARS_MAX]
+            entry.indexes = advised_indexes(shape, root)
+    except Exception as error:  # the statement is answered all the same
+        for_client(error)  # logs a defect
+
+
+def _root_of(context: RequestContext) -> Root | None:
+    """Return a recent state of the graph that any thread may read."""
+    view = (context.transaction and context.transaction.view) or context.database.leader_view
+    return None if view is None else view.root

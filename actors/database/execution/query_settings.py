@@ -1,0 +1,69 @@
+"""The operator's settings for queries: time, memory, and what they may access.
+
+One value that goes from the command line (``options.py``) to every server and gateway.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rayft.actors.base import limits
+from rayft.actors.base.formats import appendable
+
+__all__ = [
+    "DEFAULT_QUERIES",
+    "EDITIONS",
+    "ISOLATION_LEVELS",
+    "READ_LEVELS",
+    "SERIALIZABLE",
+    "QuerySettings",
+]
+
+# The consistency levels of reads (``gateway/session/options.py``).
+READ_LEVELS = ("linearizable", "bookmark", "local")
+# The isolation levels of explicit transactions.
+SERIALIZABLE = "serializable"
+ISOLATION_LEVELS = ("snapshot", SERIALIZABLE)
+# The editions of Neo4j for which libraries can be made to take this database.
+EDITIONS = ("community", "enterprise")
+
+
+@appendable
+@dataclass(frozen=True, slots=True)
+class QuerySettings:
+    """The settings for queries, which should be the same on all servers."""
+
+    # No transaction runs longer; one whose client asks for less gets less.
+    seconds_max: float = limits.QUERY_SECONDS_MAX
+    # The memory that one statement may hold, apart from the rows being passed on.
+    bytes_max: int = limits.QUERY_BYTES_MAX
+    # Whether Python functions that users register may run in the servers.
+    user_functions: bool = False
+    # Where LOAD CSV finds files; empty: nowhere.
+    import_directory: str = ""
+    # How old the graph may be that a server shows without asking the leader; 0: any age.
+    staleness_seconds_max: float = limits.READ_STALENESS_SECONDS_MAX
+    # The consistency level of read transactions that do not name one.
+    read_level: str = READ_LEVELS[0]
+    # The isolation level of explicit transactions that do not name one.
+    isolation_level: str = ISOLATION_LEVELS[0]
+    # A statement that takes at least this long is written to the query log.
+    slow_seconds: float = 1.0
+    # The resident memory of a server (``memory_pool.py``); 0: its share of the machine.
+    server_bytes_max: int = 0
+    # The hosts, each with its port, from which LOAD CSV may fetch files, and the size of one.
+    import_hosts: tuple[str, ...] = ()
+    download_bytes_max: int = 256 << 20
+    # The edition that ``dbms.components()`` names. Nothing else depends on it.
+    edition: str = EDITIONS[0]
+    # The number of databases from which on CREATE DATABASE is refused.
+    databases_max: int = limits.DATABASES_MAX
+    # The reader actors of each server (``readers/``); None: as its cores and its load demand.
+    readers: int | None = None
+
+    def seconds(self, timeout_ms: int) -> float:
+        """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""
+        return min(timeout_ms / 1000, self.seconds_max) if timeout_ms else self.seconds_max
+
+
+DEFAULT_QUERIES = QuerySettings()

@@ -1,0 +1,266 @@
+"""The reader threads, and how statements share the processor among them.
+
+All threads share one interpreter, and NumPy gives up its lock at every step. So threads that
+compute at the same time wake one another all the while: with four of them, a scan took three times
+the processor time. Therefore tasks take turns.
+
+Nobody knows beforehand how long a statement takes, so turns are given as by a multilevel feedback
+queue. Each *level* has a queue, and runs one task at a time. A task begins on the first level, and
+sinks as it uses processor time. A short statement so waits for other beginners only, however many
+long ones run. Those go round on their levels, a turn each.
+
+A task gives up its turn in ``checkpoint``, which statements call whenever they check their limits.
+One that does not come there in time, because it sleeps or is in a long call, loses the turn and
+goes on beside the others. A task keeps its thread while it waits, so the number of long tasks is
+limited, and threads are left for beginners.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from math import inf
+
+from rayft.actors.base import limits
+from rayft.actors.base.logs import new_thread
+from rayft.actors.database.execution.runtime import Load, Task
+from rayft.bolt import status as codes
+from rayft.graph.errors import LimitError
+
+__all__ = ["SWITCH_INTERVAL_SECONDS", "ReaderPool", "checkpoint", "seconds_waited"]
+
+# A thread that wants the interpreter waits no longer than this for another one that computes
+# (Python's default is 5 ms): heartbeats must not wait for queries.
+SWITCH_INTERVAL_SECONDS = 0.001
+# A task that has run for so long counts as long, even if it has mostly slept.
+LONG_SECONDS = 1.0
+# A task that has waited so long for a turn goes on without one.
+WAIT_SECONDS_MAX = 5.0
+# A thread without a task ends after so long. Until then malloc keeps the last few hundred objects
+# that the thread has freed, and after a large query each of them holds on to a page of memory.
+IDLE_SECONDS_MAX = 3.0
+
+
+@dataclass(slots=True, eq=False)
+class _Level:
+    used_max: float  # seconds of processor time after which a task sinks
+    turn: float  # seconds of processor time in one turn
+    patience: float  # seconds after which the holder loses its turn, if others wait
+    holder: _Reader | None = None
+    since: float = 0.0
+    queue: deque[_Reader] = field(default_factory=deque)  # unused on the first level
+
+
+@dataclass(slots=True, eq=False)
+class _Reader:
+    """A reader thread, with the processor time and the level of its current task."""
+
+    pool: ReaderPool
+    level: _Level
+    task: Task | None = None
+    called: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(0))
+    has_turn: threading.Event = field(default_factory=threading.Event)
+    is_long: bool = False
+    began_at: float = 0.0
+    look_at: float = 0.0  # the earliest time at which the task's turn can be used up
+    first_cpu: float = 0.0  # the thread's processor time when the task began
+    turn_cpu: float = 0.0  # the thread's processor time at which the turn is used up
+    waited: float = 0.0
+
+
+class _Current(threading.local):
+    reader: _Reader | None = None
+
+
+_current = _Current()
+
+
+def checkpoint() -> None:
+    """In a reader thread whose turn is used up, wait for the next one. Elsewhere do nothing.
+
+    Raises ``LimitError`` if the task has become long, and there are too many long tasks.
+    """
+    reader = _current.reader
+    if reader is not None and time.monotonic() >= reader.look_at:
+        reader.pool._look(reader)
+
+
+def seconds_waited() -> float:
+    """For how long the calling thread's task has waited in ``checkpoint``."""
+    reader = _current.reader
+    return 0.0 if reader is None else reader.waited
+
+
+class ReaderPool:
+    """Runs tasks in threads that it starts as needed. Thread-safe.
+
+    Args:
+        on_failure: takes the exception of a task, and ends the process.
+        long_max: how many long tasks there may be.
+    """
+
+    def __init__(
+        self,
+        on_failure: Callable[[BaseException], None],
+        long_max: int = limits.LONG_STATEMENTS_MAX,
+    ) -> None:
+        self._on_failure = on_failure
+        self._long_max = long_max
+        turn = limits.TURN_SECONDS
+        self._first = _Level(used_max=turn, turn=turn, patience=turn)
+        self._levels = (
+            self._first,
+            _Level(used_max=0.25, turn=turn, patience=0.1),
+            _Level(used_max=inf, turn=4 * turn, patience=0.1),
+        )
+        self._lock = threading.Lock()
+        self._changed = threading.Condition(self._lock)
+        self._watched_until = inf
+        self._tasks: deque[Task] = deque()  # that have not begun
+        self._idle: list[_Reader] = []
+        self._threads = 0
+        self._long = 0
+        self._stopped = False
+
+    def start(self) -> None:
+        new_thread("turns", self._watch).start()
+
+    def stop(self) -> None:
+        """End the thread that watches the turns. Reader threads end once they are idle."""
+        with self._lock:
+            self._stopped = True
+            self._changed.notify()
+
+    def submit(self, task: Task) -> None:
+        """Run a task soon. Tasks begin in the order in which they come."""
+        with self._lock:
+            self._tasks.append(task)
+            self._offer(self._first)
+
+    def load(self) -> Load:
+        """Count the tasks that wait, and those that have run for long."""
+        return Load(sum(map(self._waiting, self._levels)), self._long)
+
+    # ----------------------------------------------------------------- turns; the lock is held
+
+    def _waiting(self, level: _Level) -> int:
+        return len(self._tasks if level is self._first else level.queue)
+
+    def _offer(self, level: _Level) -> None:
+        """Give a level's turn to the next task if it is free, and watch the holder."""
+        if level.holder is None and self._waiting(level):
+            level.since = time.monotonic()
+            if level is self._first:
+                level.holder = self._begin_task()
+            else:
+                level.holder = level.queue.popleft()
+                level.holder.has_turn.set()
+        if self._waiting(level) and level.since + level.patience < self._watched_until:
+            self._changed.notify()
+
+    def _begin_task(self) -> _Reader | None:
+        reader = self._idle.pop() if self._idle else self._new_thread()
+        if reader is not None:
+            reader.task, reader.level = self._tasks.popleft(), self._first
+            reader.called.release()
+        return reader
+
+    def _new_thread(self) -> _Reader | None:
+        if self._threads >= self._long_max + limits.SPARE_READER_THREADS:
+            return None
+        reader = _Reader(self, self._first)
+        try:
+            new_thread("reader", lambda: self._serve(reader)).start()
+        except RuntimeError:  # the system allows no more
+            return None
+        self._threads += 1
+        return reader
+
+    def _leave_level(self, reader: _Reader) -> None:
+        level = reader.level
+        if level.holder is reader:
+            level.holder = None
+            self._offer(level)
+        elif reader in level.queue:
+            level.queue.remove(reader)
+
+    def _watch(self) -> None:
+        """Take the turn away from tasks that keep other tasks waiting for too long."""
+        with self._lock:
+            while not self._stopped:
+                now, until = time.monotonic(), inf
+                for level in filter(self._waiting, self._levels):
+                    if now >= level.since + level.patience:
+                        level.holder = None
+                        self._offer(level)
+                    until = min(until, level.since + level.patience)
+                self._watched_until = until
+                self._changed.wait(None if until == inf else until - now)
+
+    # ----------------------------------------------------------------- in a reader thread
+
+    def _serve(self, reader: _Reader) -> None:
+        _current.reader = reader
+        while True:
+            if reader.called.acquire(timeout=IDLE_SECONDS_MAX):
+                self._run(reader)
+                continue
+            with self._lock:
+                if reader in self._idle:
+                    self._idle.remove(reader)
+                    self._threads -= 1
+                    return
+
+    def _run(self, reader: _Reader) -> None:
+        task, reader.task = reader.task, None
+        assert task is not None, "a thread is called for a task"
+        reader.began_at, reader.first_cpu, reader.waited = time.monotonic(), time.thread_time(), 0.0
+        reader.look_at = reader.began_at + self._first.turn
+        reader.turn_cpu = reader.first_cpu + self._first.turn
+        try:
+            task()
+        except BaseException as error:
+            self._on_failure(error)
+        with self._lock:
+            self._long -= reader.is_long
+            reader.is_long = False
+            self._idle.append(reader)  # first, so that it takes the next task itself
+            self._leave_level(reader)
+            self._offer(self._first)
+
+    def _look(self, reader: _Reader) -> None:
+        now, cpu = time.monotonic(), time.thread_time()
+        used_up = cpu >= reader.turn_cpu
+        if not reader.is_long and (used_up or now - reader.began_at > LONG_SECONDS):
+            self._admit(reader)
+        if used_up:
+            used = cpu - reader.first_cpu
+            level = next(level for level in self._levels[1:] if used < level.used_max)
+            self._await_turn(reader, level)
+            reader.waited += time.monotonic() - now
+            reader.turn_cpu = cpu + level.turn
+        reader.look_at = time.monotonic() + reader.turn_cpu - cpu
+
+    def _admit(self, reader: _Reader) -> None:
+        with self._lock:
+            if self._long >= self._long_max:
+                raise LimitError(
+                    f"This server is running {self._long_max} long statements, which is as many as "
+                    "it takes, and this one is not short. Nothing of the transaction was done. Try "
+                    "again later, or end others (SHOW TRANSACTIONS, TERMINATE TRANSACTIONS).",
+                    code=codes.NO_THREADS_AVAILABLE,
+                )
+            self._long += 1
+            reader.is_long = True
+
+    def _await_turn(self, reader: _Reader, level: _Level) -> None:
+        with self._lock:
+            self._leave_level(reader)
+            reader.level = level
+            reader.has_turn.clear()
+            level.queue.append(reader)
+            self._offer(level)
+        reader.has_turn.wait(WAIT_SECONDS_MAX)

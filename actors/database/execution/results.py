@@ -1,0 +1,271 @@
+"""Results as replies: a statement's rows and summaries, already encoded as Bolt messages.
+
+A *cursor* is a result that its client has not read to the end. It holds the root that it was made
+from, so it shows one state of the graph however late it is read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+from msgspec import Struct, structs
+
+from rayft.actors.base import limits
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.isolation.sent_rows import SentRows
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.bolt.columns import encode_columns
+from rayft.bolt.framing import frame
+from rayft.bolt.hydration import unreadable
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending, wanted
+from rayft.bolt.packer import pack
+from rayft.bolt.records import encode_records, success_prefix
+from rayft.graph.engine import Result
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.notifications import UNKNOWN_TYPE, Notification
+from rayft.graph.result import statistics_map
+from rayft.graph.storage.write_set import Counters
+from rayft.graph.values.vector import Vector
+
+__all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "ReaderCursor", "reply_without_rows"]
+
+# Errors that a query meets at some row: the rows before it are results.
+_ROW_ERRORS = (CypherTypeError, CypherArgumentError)
+# How many rows are encoded at a time, which bounds how far a reply exceeds its size.
+ENCODED_ROWS_MAX = 256
+# A client that accepts columns gets them after so many rows: small results are cheaper as rows.
+ROWS_BEFORE_COLUMNS = 256
+# The most rows in one message of columns.
+COLUMNS_ROWS_MAX = 4_096
+# So many heads and summaries are kept, without their times. Bookmarks are soon outdated, and each
+# message that was made beside large work keeps several pages of memory from being returned.
+_CACHED_MESSAGES_MAX = 128
+_PACKED_MS = [pack(ms) for ms in range(128)]
+
+
+class Cursor:
+    """A result being read, by one thread at a time.
+
+    Args:
+        context: the context of the request that ran the statement.
+        index: the log index of the state that the result shows.
+        by_row: runs the same read again, row by row. An error among the first rows then comes
+            behind the rows before it, as later errors do.
+        sent: takes the rows that are sent, in a transaction that may move to a newer state.
+    """
+
+    def __init__(
+        self,
+        context: RequestContext,
+        result: Result,
+        index: int,
+        by_row: Callable[[], Result] | None = None,
+        sent: SentRows | None = None,
+    ) -> None:
+        assert context.transaction is not None and context.statement is not None
+        self.id = context.request.id
+        self.transaction = context.transaction
+        self.result = result
+        self.finished = False
+        self._statement = context.statement
+        self._database = context.transaction.database_name
+        self._dialect = DIALECTS[self._statement.dialect]
+        self._started = context.received
+        self._index = index
+        self._by_row = by_row
+        self._sent = sent
+        self._count = self._position = 0  # of the rows in ``_columns``
+        self._columns: Sequence[Any] = ()  # lists, or vectors for ``encode_columns``
+        self._given = 0  # how many rows of the result were sent
+        self._by_columns = False
+        self._columns_rows = ENCODED_ROWS_MAX  # for one COLUMNS message
+        self._has_rows = False
+        self._unreadable = False  # the client does not know the type of some value
+        self._failure: GraphError | None = None  # an error that follows the rows sent so far
+
+    def first_reply(self, bytes_max: int, clock: Callable[[], float]) -> Reply:
+        """Answer RUN, and the PULL behind it if the statement asks for rows already."""
+        statement = self._statement
+        try:
+            reply = self.next_reply(self.id, statement.rows, bytes_max, clock)
+        except _ROW_ERRORS as error:
+            if self.result.query_type != "r":
+                raise
+            self._failure = error  # it belongs to the PULL
+            reply = Reply(self.id, Status.PARTIAL, self._index)
+        head = _head(tuple(self.result.fields), statement.qid, self._database, statement.dialect)
+        reply.head = _timed(head, clock() - self._started)
+        return reply
+
+    def next_reply(
+        self, request: int, rows: int, bytes_max: int, clock: Callable[[], float]
+    ) -> Reply:
+        """Encode up to ``rows`` rows (-1: all) in about ``bytes_max``, then the summary.
+
+        Raises ``GraphError`` where the query does, but only after the rows before the error were
+        sent.
+        """
+        parts: list[bytes] = []
+        given, size, sent = self._given, 0, self._sent
+        if sent is not None and sent.successor is not None:
+            self.result, sent.successor, self._failure = sent.successor, None, None
+            self._count = self._position = 0
+        while rows and not self.finished:
+            taken = self._given - given
+            if size >= bytes_max and taken != rows:
+                break
+            if (self._position == self._count and not self._advance(taken)) or taken == rows:
+                break
+            parts.append(self._encode(rows - taken if rows > 0 else COLUMNS_ROWS_MAX))
+            size += len(parts[-1])
+        taken = self._given - given
+        if sent is not None:
+            sent.is_open = not self.finished
+            if rows:
+                more = self._position < self._count
+                sent.has_more = more if more or self.finished else None
+        status = Status.DONE if self.finished else Status.MORE if taken == rows else Status.PARTIAL
+        tail = _timed(self._summary(), clock() - self._started) if self.finished else b""
+        return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
+
+    def _advance(self, taken: int) -> bool:
+        """Fetch the next chunk with rows. An error is deferred if the reply has ``taken`` rows."""
+        self._count = self._position = 0
+        self._columns = ()
+        try:
+            if self._failure is not None:
+                raise self._failure
+            while not self._count:
+                if self._by_columns:
+                    self._count, self._columns = self.result.next_vectors(self._columns_rows)
+                else:
+                    self._count, self._columns = next(self.result.chunks())
+        except StopIteration:
+            self.finished = True
+            return False
+        except GraphError as error:
+            if self._by_row is not None and not self._given and isinstance(error, _ROW_ERRORS):
+                self.result, self._by_row = self._by_row(), None
+                return self._advance(taken)
+            if not taken:
+                raise
+            self._failure = error
+            return False
+        self._has_rows = True
+        return True
+
+    def _encode(self, rows: int) -> bytes:
+        start, dialect = self._position, self._dialect
+        rows = min(rows, self._count - start)
+        rows = min(rows, self._columns_rows if self._by_columns else ENCODED_ROWS_MAX)
+        columns = self._columns
+        if rows < self._count:
+            columns = [_cut(column, start, start + rows) for column in columns]
+        if self._by_columns:
+            data = encode_columns(columns, rows, dialect)
+            # The next message is to have a reply's size, if its rows are like these.
+            fitting = rows * limits.REPLY_BYTES_MAX // len(data)
+            self._columns_rows = min(max(fitting, 1), 4 * self._columns_rows, COLUMNS_ROWS_MAX)
+            if self._sent is not None:
+                self._sent.add_columns(rows, columns)
+        else:
+            data = encode_records(columns, rows, dialect)
+            self._unreadable = self._unreadable or unreadable(data, dialect)
+            if self._sent is not None:
+                self._sent.add(rows, data)
+        self._position += rows
+        self._given += rows
+        self._by_columns = dialect.columns and self._given >= ROWS_BEFORE_COLUMNS
+        return data
+
+    def _summary(self) -> bytes:
+        result, statement, plan = self.result, self._statement, self.result.plan
+        explained = plan is not None and not result.profiled  # it asked for no rows
+        rows = ROWS if self._has_rows else NO_ROWS if result.fields and not explained else OMITTED
+        notes = (*result.notifications, UNKNOWN_TYPE) if self._unreadable else result.notifications
+        summary = _Summary(
+            result.query_type,
+            self._database,
+            self._index if self.transaction.autocommit else None,
+            None if result.counters is None else structs.astuple(result.counters),
+            rows,
+            wanted(notes, statement.notifications) if notes else (),
+            statement.dialect,
+        )
+        if plan is None:
+            return _cached_summary(summary)
+        return _encode_summary(summary, {"profile" if result.profiled else "plan": plan})
+
+
+class ReaderCursor(NamedTuple):
+    """A result that a reader has (``readers/``). ``pull`` passes a Pull or Discard on to it."""
+
+    id: int
+    transaction: OpenTransaction
+    pull: Callable[[RequestContext], None]
+
+
+def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
+    """The reply for a write that was committed earlier, and whose rows are gone."""
+    assert context.prepared is not None and context.statement is not None
+    fields, dialect = context.prepared.fields, context.statement.dialect
+    database, rows = context.database.name, NO_ROWS if fields else OMITTED
+    reply = context.reply(Status.DONE, index)
+    summary = _Summary("w", database, index, None, rows, (), dialect)
+    reply.head = _timed(_head(fields, -1, database, dialect), 0)
+    reply.tail = _timed(_encode_summary(summary, marks), 0)
+    return reply
+
+
+def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
+    return column.slice(start, stop) if isinstance(column, Vector) else column[start:stop]
+
+
+def _timed(message: bytes, seconds: float) -> bytes:
+    """Complete a head or a summary with its time, and frame it."""
+    ms = int(seconds * 1000)
+    return frame(message + (_PACKED_MS[ms] if 0 <= ms < len(_PACKED_MS) else pack(ms)))
+
+
+@lru_cache(maxsize=_CACHED_MESSAGES_MAX)
+def _head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> bytes:
+    metadata: dict[str, Any] = {"fields": list(fields)}
+    if qid >= 0:
+        metadata["qid"] = qid
+    elif DIALECTS[dialect].home_database:
+        metadata["db"] = database
+    return success_prefix(metadata, "t_first", DIALECTS[dialect])
+
+
+class _Summary(Struct, frozen=True, gc=False):
+    """The contents of a result's summary without its time and plan, as the key of a cache."""
+
+    query_type: str
+    database: str
+    bookmark: int | None
+    counts: tuple[int, ...] | None
+    rows: int  # as for ``bolt.notifications.ending``
+    notifications: tuple[Notification, ...]
+    dialect: int
+
+
+def _encode_summary(summary: _Summary, more: dict[str, Any] | None = None) -> bytes:
+    metadata: dict[str, Any] = {
+        "type": summary.query_type,
+        "db": summary.database,
+        "has_more": False,  # Memgraph's C client reads it without looking whether it is there
+    }
+    if summary.bookmark is not None:
+        metadata["bookmark"] = bookmark_of(summary.bookmark)
+    if summary.counts is not None and any(summary.counts):
+        metadata["stats"] = statistics_map(Counters(*summary.counts))
+    dialect = DIALECTS[summary.dialect]
+    metadata |= (more or {}) | ending(dialect, summary.rows, summary.notifications)
+    return success_prefix(metadata, "t_last", dialect)
+
+
+_cached_summary = lru_cache(maxsize=_CACHED_MESSAGES_MAX)(_encode_summary)

@@ -1,0 +1,522 @@
+"""Authorization: the privileges that requests and statements need, and the guard that checks them.
+
+Every request of a gateway passes the ``Guard`` of the server that it reaches, at up to three
+points: ``check`` before anything else is done with it, ``check_access`` once its database is known,
+and ``authorize`` once its query is parsed. A request that is not in the table is refused. The
+engine asks ``authorize`` again at each call of a procedure, so a statement inside a string has no
+more rights than its user. Privileges on labels, types and keys go to the engine as
+``restrictions``.
+
+The guard knows the users and roles as of the last log entry that was applied here, so a change
+counts from the next request on.
+
+The refusals are those that drivers know. ``AuthorizationExpired`` makes a driver throw the
+connection away and log on again; it is said of a login whose password was changed, or whose user
+was removed or suspended since.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+
+from rayft.actors.base.errors import NotLeader
+from rayft.actors.database.auth.permissions import Allowed, Permissions
+from rayft.actors.database.auth.roles import BUILT_IN
+from rayft.actors.database.auth.users import CLUSTER, NOBODY, User, Users
+from rayft.actors.database.databases.directory import (
+    DEFAULT_DATABASE,
+    SYSTEM,
+    DatabaseRecord,
+    Directory,
+)
+from rayft.actors.database.execution.failures import terminated
+from rayft.actors.database.execution.needs import (
+    RAW_ACTIONS,
+    Demand,
+    actions_for,
+    database_need,
+    needs_of,
+)
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.statements.rules import OpenTo
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, Scope
+from rayft.graph.errors import GraphError
+from rayft.graph.privileges import Restrictions
+from rayft.graph.rights import FUNCTION_SUFFIX, Right
+
+__all__ = ["Guard"]
+
+_P = PrivilegeAction
+# The privileges with which a user who has no ACCESS still finds a database in SHOW DATABASES.
+_SEEING = (
+    _P.ACCESS,
+    _P.START,
+    _P.STOP,
+    _P.BACKUP,
+    _P.CREATE_DATABASE,
+    _P.DROP_DATABASE,
+    _P.ALTER_DATABASE,
+    _P.SET_DATABASE_ACCESS,
+    _P.SET_DATABASE_LANGUAGE,
+)
+# The requests of queries, which any user with some privilege may send.
+_OF_QUERIES = frozenset({requests.Begin, requests.Run, requests.Pull, requests.Commit})
+_ADMITTED_MAX = 50_000
+
+
+class _Admitted:
+    """The logins that have passed the guard with one state of the users; a cache.
+
+    Tokens and impersonations are checked anew with each request.
+    """
+
+    def __init__(self, users: Users, directory: Directory | None = None) -> None:
+        self.users = users
+        self.directory = directory  # as of the same log index
+        self.logins: set[int] = set()  # may send ``_OF_QUERIES``
+        # By login and number of a database. An altered database has another record.
+        self.allowed: dict[tuple[int, int], tuple[DatabaseRecord, Allowed]] = {}
+
+    def allowed_to(self, user: User, database: DatabaseRecord | None) -> Allowed:
+        """What a user may do in a database, by the names that it had in this state.
+
+        A database gets its new name a moment before the guard hears that homes have followed it.
+        """
+        if database is not None and self.directory is not None:
+            database = self.directory.numbered(database.number) or database
+        return _allowed(self.users.permissions(user), user, database)
+
+    def in_database(self, request: Request, database: DatabaseRecord) -> Allowed | None:
+        found = self.allowed.get((request.login, database.number))
+        return found[1] if found and found[0] is database and not request.impersonated else None
+
+    def add(self, request: Request, database: DatabaseRecord, allowed: Allowed) -> None:
+        if len(self.allowed) >= _ADMITTED_MAX:
+            self.allowed.clear()
+        if _is_plain(request):
+            self.allowed[request.login, database.number] = database, allowed
+
+
+class Guard:
+    """Checks the privileges of users. Any thread may call it, except for ``set_users``.
+
+    The user of a request is the impersonated one, if there is one. The methods that check raise
+    ``GraphError`` if that user may not, and ``NotLeader`` if this server has not heard of the login
+    yet; another one will have.
+    """
+
+    def __init__(self) -> None:
+        self.users = Users()
+        self._index = 0
+        self._admitted = _Admitted(self.users)
+
+    def set_users(self, users: Users, index: int, directory: Directory | None = None) -> None:
+        """Replace the users and roles by those as of the log index ``index``."""
+        if users is not self.users or directory is not self._admitted.directory:
+            self._admitted = _Admitted(users, directory)
+        self.users, self._index = users, index
+
+    # ----------------------------------------------------------------- checks
+
+    def check(self, request: Request) -> None:
+        """Check that a request's user may send a request of this kind."""
+        admitted, login = self._admitted, request.login
+        passes = login == CLUSTER or (login in admitted.logins and type(request) in _OF_QUERIES)
+        if passes and not request.impersonated:
+            return
+        users = admitted.users
+        for need in needs_of(request):
+            if need is OpenTo.GATEWAY:
+                return
+            user = self._user(request, users)
+            if need is OpenTo.CLUSTER:
+                raise GraphError("Clients cannot ask for this.", code=codes.FORBIDDEN)
+            if need is OpenTo.USER:
+                continue
+            _check_password(request, user)
+            if users.permissions(user).is_empty:
+                raise _forbidden("This needs a role with privileges", user, users)
+            if _is_plain(request):
+                admitted.logins.add(login)
+            if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is Scope.DBMS:
+                self.require(request, need)
+            elif need is Right.ADMINISTER:
+                self.require(request, _P.ALL_DBMS)
+        if type(request) is requests.BackupLog:
+            self.require_everywhere(request, _P.BACKUP)
+        elif type(request) is requests.QueryStatistics:  # the answer leaves out the other databases
+            everywhere = users.permissions(user).everywhere()
+            if not any(allowed.allows(_P.SHOW_TRANSACTION, "") for allowed in everywhere):
+                self.require_everywhere(request, _P.SHOW_TRANSACTION)
+        elif type(request) is requests.ShowMyself:
+            general = users.permissions(user).general
+            for name in request.calls:
+                self._require(users, user, general, _P.EXECUTE_PROCEDURE, name, None, name)
+
+    def check_access(self, request: Request, database: DatabaseRecord) -> None:
+        """Check that a request's user may send that request to a database."""
+        if type(request) is requests.Begin and request.statement is not None:
+            self.authorize(request, database, Right.READ)
+            return
+        if _is_cluster(request) or type(request) is requests.Outcome:
+            return
+        need = database_need(request)
+        if need is OpenTo.USER:
+            # Drivers ask for the database before they can change a password, or send any command.
+            at_home = database.name == DEFAULT_DATABASE or _is_home(self.user(request), database)
+            if not (at_home or self.may_see(request, database)):
+                self.require(request, _P.ACCESS, database)
+        elif isinstance(need, Right):
+            self.authorize(request, database, need)
+        elif isinstance(need, PrivilegeAction):
+            self.require(request, need, database)
+        if type(request) is requests.StorageInfo and not self._sees_all(request, database):
+            raise GraphError("The sizes of the graph are hidden.", code=codes.FORBIDDEN)
+
+    def authorize(
+        self,
+        request: Request,
+        database: DatabaseRecord,
+        need: Right | PrivilegeAction,
+        name: str = "",
+    ) -> None:
+        """Check what a statement needs in a database, or what a call of ``name`` in it needs."""
+        if request.login == CLUSTER and not request.impersonated:
+            return
+        admitted = self._admitted
+        known = admitted.in_database(request, database)
+        if known is not None and (need, name) in known.passed:
+            return
+        users = admitted.users
+        user = self._user(request, users)
+        _check_password(request, user)
+        allowed = admitted.allowed_to(user, database)
+        if database is not SYSTEM:
+            admitted.add(request, database, allowed)
+            if (need, name) in allowed.passed:
+                return
+        for action, about in actions_for(need, name):
+            # The database "system" has no graph, and is open to all.
+            if database is not SYSTEM or DEFINITIONS[action].scope is not Scope.DATABASE:
+                self._require(users, user, allowed, action, about, database, name)
+        if database is not SYSTEM:
+            allowed.passed.add((need, name))
+
+    @staticmethod
+    def check_same_user(request: Request, first: Request) -> None:
+        """Check that a request has the user of ``first``, which has begun its transaction."""
+        who = request.login, request.token_user, request.impersonated
+        if who != (first.login, first.token_user, first.impersonated):
+            raise GraphError(
+                "Another user has begun this transaction, so it was rolled back.",
+                code=codes.FORBIDDEN,
+            )
+
+    def check_rights(
+        self, request: Request, database: DatabaseRecord, needed: Iterable[Demand]
+    ) -> None:
+        """Check all that a transaction has needed so far."""
+        for need, name in needed:
+            self.authorize(request, database, need, name)
+
+    def require(
+        self, request: Request, action: PrivilegeAction, database: DatabaseRecord | None = None
+    ) -> None:
+        """Check one privilege: on a database, or else on the DBMS or on databases in general."""
+        if not _is_cluster(request):
+            users = self.users
+            user = self._user(request, users)
+            _check_password(request, user)
+            allowed = _allowed(users.permissions(user), user, database)
+            self._require(users, user, allowed, action, "", database)
+
+    def require_everywhere(self, request: Request, action: PrivilegeAction) -> None:
+        """Check a privilege on all databases, present and future."""
+        if not _is_cluster(request):
+            users = self.users
+            user = self._user(request, users)
+            for allowed in users.permissions(user).everywhere():
+                self._require(users, user, allowed, action, "", None)
+
+    @staticmethod
+    def _require(
+        users: Users,
+        user: User,
+        allowed: Allowed,
+        action: PrivilegeAction,
+        about: str,
+        database: DatabaseRecord | None,
+        called: str = "",
+    ) -> None:
+        if action is _P.WRITE:
+            if allowed.may_write:
+                return
+        elif allowed.allows(action, about):
+            if action in RAW_ACTIONS and not (allowed.sees_all and allowed.allows(_P.ACCESS)):
+                words = DEFINITIONS[action].words
+                needs = f"{words} also needs ACCESS and MATCH {{*}} on all of the graph"
+                raise _forbidden(f"{needs}, without denials", user, users)
+            return
+        task, privilege = _task(action, called), _described(action, about, database)
+        if allowed.denies(action, about):
+            raise _forbidden(f"{task} needs {privilege}, which is denied", user, users)
+        needs = f"{task} needs the role {_least_role(action)}, or another one with {privilege}"
+        raise _forbidden(needs, user, users)
+
+    # ----------------------------------------------------------------- questions
+
+    def restrictions(self, request: Request, database: DatabaseRecord) -> Restrictions | None:
+        """What a request's user may see and change in a graph; None for everything."""
+        if database is SYSTEM or _is_cluster(request):
+            return None
+        known = self._admitted.in_database(request, database)
+        return (known or self._allowed(request, database)).restrictions
+
+    def may(
+        self,
+        request: Request,
+        action: PrivilegeAction,
+        database: DatabaseRecord | None = None,
+        name: str = "",
+    ) -> bool:
+        """Whether a request's user has a privilege; ``name`` is the user whom it is about."""
+        return _is_cluster(request) or self._allowed(request, database).allows(action, name)
+
+    def may_see(self, request: Request, database: DatabaseRecord) -> bool:
+        """Whether SHOW DATABASES or SHOW ALIASES lists a database for a request's user."""
+        if _is_cluster(request):
+            return True
+        allowed = self._allowed(request, database)
+        for_aliases = type(request) is requests.ShowDatabases and request.for_aliases
+        if for_aliases and (allowed.allows(_P.SHOW_ALIAS) or allowed.denies(_P.SHOW_ALIAS)):
+            return allowed.allows(_P.SHOW_ALIAS)
+        return any(map(allowed.allows, _SEEING))
+
+    def sees_schema(self, request: Request, database: DatabaseRecord) -> bool:
+        """Whether a request's user may list the indexes and constraints of a database."""
+        return all(self.may(request, p, database) for p in (_P.SHOW_INDEX, _P.SHOW_CONSTRAINT))
+
+    def administers(self, request: Request) -> bool:
+        """Whether a request's user has ALL DBMS PRIVILEGES."""
+        return self.may(request, _P.ALL_DBMS)
+
+    def home_database(self, request: Request) -> str:
+        """The name of the database for a user's requests that name none."""
+        user = self.user(request)
+        return DEFAULT_DATABASE if user is None else user.home or DEFAULT_DATABASE
+
+    def name(self, request: Request) -> str:
+        """The name of a request's user; empty if it has none."""
+        user = self.user(request)
+        return "" if user is None else user.name
+
+    def identity(self, request: Request) -> str:
+        """What stands for a request's user as an owner; empty if the request has no user."""
+        user = self.user(request)
+        return "" if user is None else user.identity
+
+    def impersonator(self, request: Request) -> str | None:
+        """The name of the user who has logged on, if a request impersonates another one."""
+        if not request.impersonated:
+            return None
+        user = _logged_in(request, self.users)
+        return "" if user is None else user.name
+
+    def user(self, request: Request) -> User | None:
+        """The user of a request, without any check; None if it has none."""
+        if request.impersonated:
+            return self.users.named(request.impersonated)
+        return _logged_in(request, self.users)
+
+    def revocation(
+        self, request: Request, database: DatabaseRecord, before: Users
+    ) -> Callable[[], GraphError] | None:
+        """What makes the error for an open transaction, if the change since ``before`` ends it."""
+        if _is_cluster(request):
+            return None
+        users = self.users
+        try:
+            user, earlier = self._user(request, users), self._user(request, before)
+        except NotLeader:
+            return None
+        except GraphError:
+            return terminated if self._is_over(request) else None
+        now = _allowed(users.permissions(user), user, database)
+        had = _allowed(before.permissions(earlier), earlier, database)
+        return _privilege_lost if now.is_narrower_than(had) else None
+
+    # ----------------------------------------------------------------- users
+
+    def _is_over(self, request: Request) -> bool:
+        try:
+            self._user(request, self.users)
+        except GraphError:
+            return True
+        return False
+
+    def _sees_all(self, request: Request, database: DatabaseRecord) -> bool:
+        return self._allowed(request, database).sees_all
+
+    def _allowed(self, request: Request, database: DatabaseRecord | None) -> Allowed:
+        """What a request's user may do; nothing if the request has no valid user."""
+        admitted = self._admitted
+        try:
+            user = self._user(request, admitted.users)
+        except (GraphError, NotLeader):
+            return _NOTHING
+        return admitted.allowed_to(user, database)
+
+    def _user(self, request: Request, users: Users) -> User:
+        """The valid user of a request, which is not the cluster's own."""
+        user = _logged_in(request, users)
+        if request.token_user is not None and user is not None and users.named(user.name):
+            raise GraphError(
+                f"The token names '{user.name}', who is also a user with a password here. Rename "
+                "or drop that user, or log on with the password. Nothing was done.",
+                code=codes.FORBIDDEN,
+            )
+        if request.login != CLUSTER and (user is None or user.suspended):
+            raise self._invalid(request.login, user)
+        if request.impersonated:
+            return _impersonated(request.impersonated, user, users)
+        assert user is not None, "callers let the cluster's own requests pass"
+        return user
+
+    def _invalid(self, login: int, user: User | None) -> Exception:
+        if login == NOBODY:
+            return GraphError(
+                "No user is logged on over this connection. Nothing was done.",
+                code=codes.UNAUTHORIZED,
+            )
+        if user is None and login > self._index:
+            return NotLeader("This server does not know this login yet.")
+        return GraphError(
+            "This login is no longer valid: the user was suspended or removed, or has a new "
+            "password. Nothing was done; log on again.",
+            code=codes.AUTHORIZATION_EXPIRED,
+        )
+
+
+_NOTHING = Allowed(())
+
+
+def _is_cluster(request: Request) -> bool:
+    return request.login == CLUSTER and not request.impersonated
+
+
+def _is_plain(request: Request) -> bool:
+    """Whether a request's login alone says who its user is."""
+    return request.token_user is None and not request.impersonated
+
+
+def _logged_in(request: Request, users: Users) -> User | None:
+    """The user who has logged on, with a password or a token."""
+    token = request.token_user
+    if token is None:
+        return users.logged_in(request.login)
+    return users.of_token(token.name, token.roles)
+
+
+def _impersonated(name: str, asker: User | None, users: Users) -> User:
+    """The user whom ``asker`` impersonates. Without an asker, the cluster itself does."""
+    if asker is not None:
+        if asker.change_required:
+            raise _password_expired(asker)
+        if not users.permissions(asker).general.allows(_P.IMPERSONATE, name):
+            needs = f"Impersonating '{name:.100}' needs the privilege IMPERSONATE on the DBMS"
+            raise _forbidden(needs, asker, users)
+    user = users.named(name)
+    if user is None or user.suspended:
+        raise GraphError(
+            f"Cannot impersonate '{name:.100}': there is no such user, or the user is suspended. "
+            "Nothing was done.",
+            code=codes.FORBIDDEN,
+        )
+    return user
+
+
+def _is_home(user: User | None, database: DatabaseRecord) -> bool:
+    home = DEFAULT_DATABASE if user is None else user.home or DEFAULT_DATABASE
+    return home == database.name or home in database.aliases or home in database.parent_names
+
+
+def _allowed(permissions: Permissions, user: User, database: DatabaseRecord | None) -> Allowed:
+    if database is None:
+        return permissions.general
+    is_home = permissions.has_home_privileges and _is_home(user, database)
+    if database.parent is None:
+        return permissions.in_database(database.number, is_home)
+    allowed = permissions.in_database(database.parent, is_home)
+    return allowed.in_own_branch if database.owner == user.identity else allowed.in_branch
+
+
+def _check_password(request: Request, user: User) -> None:
+    if user.change_required and not request.impersonated:
+        raise _password_expired(user)
+
+
+# --------------------------------------------------------------------- errors
+
+
+def _password_expired(user: User) -> GraphError:
+    return GraphError(
+        f"The password of '{user.name}' must be changed before anything else can be "
+        "done: ALTER CURRENT USER SET PASSWORD FROM 'old' TO 'new'. Nothing was done.",
+        code=codes.CREDENTIALS_EXPIRED,
+    )
+
+
+def _privilege_lost() -> GraphError:
+    return GraphError(
+        "The user has lost a privilege while this transaction was open, so it was rolled back. "
+        "Nothing of it was done.",
+        code=codes.FORBIDDEN,
+    )
+
+
+def _forbidden(needs: str, user: User, users: Users) -> GraphError:
+    has = f"has {', '.join(user.roles)}" if user.roles else "has no role"
+    advice = (
+        ""
+        if users.has_administrator or user.login == NOBODY
+        else " No user of this cluster is an administrator, who could grant roles. To create one, "
+        "restart a server with --auth_administrator_file."
+    )
+    if user.home_dropped and users.permissions(user).has_home_privileges:
+        advice += (
+            " The user's home database was dropped, so grants ON HOME do not hold until ALTER USER "
+            "... SET HOME DATABASE names one again."
+        )
+    return GraphError(
+        f"{needs}; '{user.name}' {has}. Nothing was done.{advice}", code=codes.FORBIDDEN
+    )
+
+
+def _task(action: PrivilegeAction, called: str) -> str:
+    """What the user has tried, as the subject of a sentence."""
+    if called and action is not _P.ACCESS and not called.startswith("@"):
+        return f"Calling {called.removesuffix(FUNCTION_SUFFIX)}"
+    return {_P.LOAD: "LOAD CSV", _P.WRITE: "Writing to the graph"}.get(action, "This")
+
+
+def _described(action: PrivilegeAction, about: str, database: DatabaseRecord | None) -> str:
+    definition = DEFINITIONS[action]
+    if definition.scope in (Scope.DBMS, Scope.DATA):
+        place = definition.scope.value
+    else:
+        place = f"{definition.scope.value} {'*' if database is None else _granted_on(database)}"
+    return " ".join(filter(None, ("the privilege", definition.words, about, "ON", place)))
+
+
+def _granted_on(database: DatabaseRecord) -> str:
+    """The name that privileges on a database are granted on. A branch has those of its parent."""
+    return database.parent_names[0] if database.is_branch else database.name
+
+
+def _least_role(action: PrivilegeAction) -> str:
+    """The built-in role with the fewest privileges that allows an action."""
+    names = ("reader", "editor", "architect")
+    allowing = (name for name in names if Allowed(BUILT_IN[name].privileges).allows(action))
+    return next(allowing, "admin")

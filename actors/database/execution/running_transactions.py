@@ -1,0 +1,100 @@
+"""SHOW TRANSACTIONS and TERMINATE TRANSACTIONS, as far as one server answers them.
+
+Terminating sets a flag, which a running statement checks with every chunk. Only the thread that
+executes writes knows whether that came in time. That thread gives the answer (``outcome``), so
+"terminated" is never said of a transaction that will be committed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from neo4j.time import Duration
+
+from rayft.actors.database.databases.directory import SYSTEM
+from rayft.actors.database.execution.context import OpenTransaction, Stage
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import terminated
+from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.values.temporal.values import date_time_of
+
+__all__ = ["outcome", "terminate", "transaction_rows"]
+
+_P = PrivilegeAction
+_QUERY_CHARS_MAX = 10_000
+
+TOO_LATE = (
+    "The transaction has been executed, and its changes are being replicated. It can no longer "
+    "be terminated, and is committed when a majority of the servers has them."
+)
+
+
+def transaction_rows(executor: Executor, asker: Request) -> list[list[Any]]:
+    """A row of SHOW TRANSACTIONS for each transaction that the user of ``asker`` may see."""
+    return [
+        _row(executor, transaction)
+        for transaction in _visible(executor, asker, _P.SHOW_TRANSACTION)
+    ]
+
+
+def terminate(
+    executor: Executor, asker: Request, names: Iterable[str]
+) -> dict[str, OpenTransaction | None]:
+    """Abort the named transactions that ``asker`` may end; return each name's one or None."""
+    found: dict[str, OpenTransaction | None] = dict.fromkeys(names)
+    for transaction in _visible(executor, asker, _P.TERMINATE_TRANSACTION):
+        name = transaction.name
+        if name in found:
+            executor.transactions.abort(transaction, terminated)
+            found[name] = transaction
+    return found
+
+
+def outcome(transaction: OpenTransaction | None) -> str:
+    """The message for a terminated transaction. Only the writes' thread may call this."""
+    if transaction is None:
+        return NOT_FOUND
+    return TOO_LATE if transaction.stage is Stage.EXECUTED else ENDED
+
+
+def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> list[OpenTransaction]:
+    """A user's own transactions, and those for which the user has the privilege ``action``."""
+    guard, found = executor.guard, []
+    own_name = guard.name(asker)
+    for transaction in executor.transactions.all():
+        name = guard.name(transaction.request)
+        if name == own_name != "" or guard.may(asker, action, transaction.database.record, name):
+            found.append(transaction)
+    return found
+
+
+def _status_details(transaction: OpenTransaction) -> str | None:
+    if transaction.has_locks and (names := transaction.database.locks.blockers(transaction)):
+        return f"Blocked by: [{', '.join(names)}]"
+    return None
+
+
+def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
+    request, runtime = transaction.request, executor.runtime
+    milliseconds = max(0, int((runtime.clock() - transaction.began_at) * 1000))
+    began = date_time_of(runtime.now()) - Duration(milliseconds=milliseconds)
+    running = request if transaction.autocommit else transaction.running
+    statement = getattr(running, "statement", None)
+    return [
+        transaction.gateway,
+        request.connection,
+        transaction.name,
+        0 if running is None or statement is None else running.id,
+        "" if statement is None else statement.query[:_QUERY_CHARS_MAX],
+        began.iso_format() + "Z",
+        milliseconds,
+        "Terminated" if transaction.is_aborted() else transaction.stage.value,
+        transaction.idempotency_key.decode("utf-8", "replace"),
+        executor.guard.name(request),
+        None if (job := transaction.job) is None else job.shown(),
+        request.database if transaction.database.record is SYSTEM else transaction.database_name,
+        _status_details(transaction),
+    ]

@@ -1,0 +1,37 @@
+"""The clocks, random numbers and threads that a server's parts use. The simulator has its own."""
+
+from __future__ import annotations
+
+import random
+import time
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from rayft.actors.base.clock import server_clock
+from rayft.actors.platform.process_memory import ProcessMemory
+from rayft.graph.values.temporal.values import Moment
+
+__all__ = ["Load", "Runtime", "Task"]
+
+Task = Callable[[], None]
+
+
+class Load(NamedTuple):
+    """How many tasks of the reader threads wait, and how many have run for long."""
+
+    waiting: int = 0  # for a thread, or for their next turn
+    long_running: int = 0  # that have outlasted their first turn
+
+
+@dataclass(frozen=True, kw_only=True)
+class Runtime:
+    run_reads: Callable[[Task], None]  # runs a task in a reader thread
+    reader_load: Callable[[], Load] = Load
+    clock: Callable[[], float] = server_clock  # seconds that only grow
+    thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
+    now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
+    time_of_day: Callable[[], float] = time.time  # the same in seconds since 1970, for the log
+    rng: random.Random = field(default_factory=random.Random)  # for queries
+    process_memory: ProcessMemory = field(default_factory=ProcessMemory)
+    log_query: Callable[[dict[str, Any]], None] = lambda fields: None  # see ``query_log.py``

@@ -1,0 +1,150 @@
+"""Which thread runs a statement. There are two lanes.
+
+The *short lane* is one queue, which the thread that has received the requests usually works off
+itself (``server/worker.py``). Its tasks do a bounded amount of work, and their replies leave
+together.
+
+The *long lane* is the reader threads, in which tasks take turns (``reader_pool.py``).
+
+Autocommit writes begin in neither, but on the head, where other writes wait for them. A ``Trial``
+stops those that take long there, and they move to the long lane (``long_writes.py``).
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from functools import partial
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.reader_pool import seconds_waited
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.rpc.replies import Reply
+from rayft.graph.cypher.runtime.budget import TERMINATED
+from rayft.graph.errors import LimitError
+
+__all__ = ["Replies", "Scheduler", "Trial"]
+
+# After so much work the short lane's replies leave, although more tasks wait. The gateway and its
+# clients then work beside the server, instead of waiting for the end of the queue.
+GATHER_SECONDS_MAX = 0.001
+
+Replies = list[tuple[RequestContext, Reply]]
+# Returns the reply, or None if it has passed the request on. It does not raise.
+Step = Callable[[RequestContext], Reply | None]
+
+
+class Scheduler:
+    """Runs steps of requests, and hands their replies to ``reply_all``. Thread-safe.
+
+    Args:
+        run_short: queues a task in the short lane, which calls ``flush`` when its queue is empty.
+        runtime: has the reader threads.
+    """
+
+    def __init__(
+        self,
+        run_short: Callable[[Task], None],
+        runtime: Runtime,
+        reply_all: Callable[[Replies], None],
+    ) -> None:
+        self._run_short = run_short
+        self._run_long = runtime.run_reads
+        self._load = runtime.reader_load
+        self._reply_all = reply_all
+        self._replies: Replies = []  # of the short lane
+        self._gathered_seconds = 0.0  # of the work that they have taken
+
+    @property
+    def waiting(self) -> int:
+        """How many statements wait for a reader thread, or for their next turn."""
+        return self._load().waiting
+
+    @property
+    def long_running(self) -> int:
+        """How many statements have run for longer than their first turn in a reader thread."""
+        return self._load().long_running
+
+    def short(self, step: Step, context: RequestContext) -> None:
+        self._run_short(partial(self._short, step, context))
+
+    def long(self, step: Step, context: RequestContext) -> None:
+        self._run_long(partial(self._long, step, context))
+
+    def flush(self) -> float:
+        """Send the replies of the short lane. Returns 0, to serve as a worker's ``after_batch``."""
+        replies, self._replies, self._gathered_seconds = self._replies, [], 0.0
+        self._reply_all(replies)
+        return 0.0
+
+    def _short(self, step: Step, context: RequestContext) -> None:
+        if (reply := step(context)) is not None:
+            self._replies.append((context, reply))
+            self._gathered_seconds += context.run_seconds
+            if self._gathered_seconds > GATHER_SECONDS_MAX:
+                self.flush()
+
+    def _long(self, step: Step, context: RequestContext) -> None:
+        reply = step(context)
+        context.run_seconds = max(context.run_seconds - seconds_waited(), 0.0)
+        if reply is not None:
+            self._reply_all([(context, reply)])
+
+
+class Trial:
+    """Stops the statements that run too long on the head, and lists them in ``overran``.
+
+    Processor time decides, so that a small statement does not count as long on a busy server. A
+    step on many rows cannot be stopped half-way, so it is not begun.
+    """
+
+    __slots__ = ("_all", "_alone", "_cpu", "_runtime", "_since", "_thread", "overran")
+
+    def __init__(self, runtime: Runtime, transactions: list[OpenTransaction]) -> None:
+        self._runtime = runtime
+        self._thread = threading.get_ident()
+        self._all = transactions
+        self._alone: OpenTransaction | None = None
+        self._since = self._cpu = 0.0
+        self.overran: set[OpenTransaction] = set()
+
+    def begin(self, transaction: OpenTransaction) -> None:
+        """Begin the trial of a statement that runs by itself."""
+        self._alone, self._since = transaction, 0.0
+
+    def stops_one(self) -> bool:
+        """Whether the statement that has begun last must stop."""
+        transaction = self._alone
+        assert transaction is not None
+        if transaction.aborted is None and self._is_over(limits.TRIAL_SECONDS):
+            self.overran.add(transaction)
+            return True
+        return transaction.aborted is not None
+
+    def before_rows(self, count: int) -> None:
+        """Raise ``LimitError`` if a statement on the head is about to process too many rows."""
+        if count > limits.LONG_WRITE_ROWS_MIN:
+            if self._alone is not None:
+                self.overran.add(self._alone)
+            raise LimitError("The statement is to run beside other writes.", code=TERMINATED)
+
+    def stops_shared(self) -> bool:
+        """Whether a shared run of statements must stop, after which each is tried by itself."""
+        if self._alone is not None:
+            self._alone, self._since = None, 0.0
+        aborted = any(transaction.aborted for transaction in self._all)
+        return aborted or self._is_over(limits.SHARED_TRIAL_SECONDS)
+
+    def _is_over(self, cpu_seconds: float) -> bool:
+        now = self._runtime.clock()
+        if not self._since:  # most small statements ask only once
+            self._since, self._cpu = now, 0.0
+            return False
+        if now - self._since > limits.TRIAL_ELAPSED_SECONDS_MAX:
+            return True
+        if threading.get_ident() != self._thread:  # the watchdog asks for a user's function
+            return False
+        cpu = self._runtime.thread_time()
+        self._cpu = self._cpu or cpu
+        return cpu - self._cpu > cpu_seconds

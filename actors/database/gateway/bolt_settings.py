@@ -1,0 +1,53 @@
+"""The operator's settings for client connections: encryption, limits and time-outs.
+
+One value that goes from the command line (``bolt_options.py``) to every gateway.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from rayft.actors.base import limits
+from rayft.actors.base.formats import appendable
+from rayft.actors.database.auth.authentication_settings import (
+    NO_AUTHENTICATION,
+    AuthenticationSettings,
+)
+
+__all__ = ["CERT_FLAG", "DEFAULT_BOLT", "KEY_FLAG", "BoltSettings"]
+
+CERT_FLAG, KEY_FLAG = "--bolt_cert_file", "--bolt_key_file"
+
+
+@appendable
+@dataclass(frozen=True, slots=True)
+class BoltSettings:
+    """The settings of a gateway's Bolt port, which should be the same on all hosts."""
+
+    # The advertised address of this command's first server; the others have the next ports. If
+    # empty and 0, it is the address that the server listens on.
+    advertised_host: str = ""
+    advertised_port: int = 0
+    # Absolute paths of the PEM files; empty if TLS is off.
+    certificate_file: str = ""
+    key_file: str = ""
+    # Whether connections without TLS are served.
+    plain: bool = True
+    # Processes that share a server's Bolt port; the kernel deals out connections among them.
+    processes: int = 1
+    # The limit on the clients of one process, in all and from one address.
+    connections_max: int = limits.CONNECTIONS_MAX
+    connections_per_address_max: int = limits.CONNECTIONS_PER_ADDRESS_MAX
+    # A client that does nothing for so long, or does not read what it asked for, is disconnected.
+    idle_seconds_max: float = limits.IDLE_SECONDS_MAX
+    # Web sites whose pages may connect (WebSocket), besides this machine's own; "*": all.
+    origins: tuple[str, ...] = ()
+    # Whether clients must log in, and who the first administrator is.
+    authentication: AuthenticationSettings = NO_AUTHENTICATION
+    # How long drivers keep a routing table.
+    routing_table_seconds: int = limits.ROUTING_TABLE_SECONDS
+    # Whether /metrics needs no login even when authentication is on.
+    open_metrics: bool = False
+
+
+DEFAULT_BOLT = BoltSettings()

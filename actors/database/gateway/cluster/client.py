@@ -1,0 +1,114 @@
+"""The context of a request at a gateway: which connection asks, and who is logged on there."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from rayft.actors.base import limits
+from rayft.actors.database.auth import users
+from rayft.actors.database.rpc.requests import TokenUser
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
+
+__all__ = [
+    "CLUSTER",
+    "NOBODY",
+    "TRUSTED",
+    "Client",
+    "Login",
+    "addresses_of",
+    "close_clients",
+    "connections_of",
+    "metadata_of",
+]
+
+_PACKER = Packer()
+
+
+@dataclass(frozen=True, slots=True)
+class Login:
+    """The identity of a logged-on client. Servers look up its rights by ``number``."""
+
+    number: int
+    name: str = ""  # the user's; empty if the login is no user's
+    trusted: bool = False  # the client may run code on the servers: see ``handle_access.py``
+    token_user: TokenUser | None = None  # set, with the number of NOBODY, after a login by token
+    expires: float = 0.0  # when that token ends, by the gateway's clock
+
+
+NOBODY = Login(users.NOBODY)
+CLUSTER = Login(users.CLUSTER)
+TRUSTED = Login(users.CLUSTER, trusted=True)
+
+
+@dataclass(slots=True)
+class Client:
+    """A client's connection. Servers refuse its requests until somebody has logged on."""
+
+    number: int = 0  # names the connection in requests; 0 stands for the gateway itself
+    login: Login = NOBODY
+    impersonated: str = ""  # the user as whom its newest transaction or ROUTE runs
+    database: str = ""  # what USE DATABASE has chosen for the transactions that name none
+    address: str = ""  # host:port; empty for a Unix socket
+    routed: bool = False  # its driver has a routing table, and so can turn to another gateway
+    metadata: bytes = b""  # of its newest transaction, as a PackStream map
+    gateway_address: str = ""  # host:port at which it has reached the gateway
+    connector: str = "bolt"  # or "http", for the Query API
+    agent: str = ""  # what its driver calls itself
+    connected: float = 0.0  # seconds since 1970
+    close: Callable[[], None] | None = None  # ends the connection at once
+
+    def act_as(self, impersonated: str | None, now: float) -> None:
+        """Begin a transaction or ROUTE, as another user if one is named. Servers check that right.
+
+        Raises ``GraphError`` if the client's token has expired.
+        """
+        self.impersonated = impersonated or ""
+        if self.login.token_user is not None and now >= self.login.expires:
+            raise GraphError(
+                "The token has expired. Nothing was done; log on with a new one.",
+                code=codes.TOKEN_EXPIRED,
+            )
+
+    def set_metadata(self, metadata: dict[str, Any] | None) -> None:
+        """Keep a transaction's metadata for SHOW TRANSACTIONS, unless it is too large."""
+        packed = _PACKER.pack(metadata) if metadata else b""
+        self.metadata = packed if len(packed) <= limits.METADATA_BYTES_MAX else b""
+
+
+def addresses_of(clients: dict[int, Client]) -> dict[int, str]:
+    """The addresses of clients by their numbers, as gateways of all versions exchange them."""
+    return {number: client.address for number, client in clients.copy().items()}
+
+
+def metadata_of(clients: dict[int, Client]) -> dict[int, bytes]:
+    """The packed transaction metadata of the clients that have some, by client number."""
+    return {number: one.metadata for number, one in clients.copy().items() if one.metadata}
+
+
+def connections_of(clients: dict[int, Client]) -> list[dict[str, Any]]:
+    """What ``dbms.listConnections`` shows of the clients, as gateways exchange it."""
+    return [
+        {
+            "number": number,
+            "connected": client.connected,
+            "connector": client.connector,
+            "user": client.login.name,
+            "login": client.login.number,
+            "agent": client.agent,
+            "gateway_address": client.gateway_address,
+            "address": client.address,
+        }
+        for number, client in clients.copy().items()
+    ]
+
+
+def close_clients(clients: dict[int, Client], numbers: Iterable[int]) -> None:
+    """Close the client connections with these numbers. Call this in the event loop."""
+    for number in numbers:
+        client = clients.get(number)
+        if client is not None and client.close is not None:
+            client.close()

@@ -1,0 +1,525 @@
+"""Decides which server gets a request, and what happens when that server is lost. It does no I/O.
+
+Each public method is a generator of steps (``steps.py``). If a server is lost or deposed before it
+has answered:
+
+* A read is sent to another server.
+* A write may or may not have been committed, so the next leader is asked (``Outcome``). If the
+  write was committed, that is the answer. If not, it never will be: an autocommit write is sent
+  again under the same id, and an explicit transaction fails with a code that drivers retry.
+* If nobody leads until the deadline, the outcome is unknown. Drivers do not retry that code.
+
+So no retry of ours does anything twice, and nothing that may have happened is called undone. A
+statement is not sent again if it was terminated, or if two servers have died under it
+(``suspects.py``).
+
+A request has one deadline. The time spent on waiting for a leader is taken from what the next
+server may use. A server answers or refuses, and never passes a request on.
+"""
+
+from __future__ import annotations
+
+import itertools
+from math import ceil
+from typing import Any
+
+from msgspec import Struct, structs
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.errors import NoLeader, NotDone, NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.database.gateway.cluster import error_texts
+from rayft.actors.database.gateway.cluster.client import Client
+from rayft.actors.database.gateway.cluster.database_names import DatabaseNames
+from rayft.actors.database.gateway.cluster.routing_table import routing_table
+from rayft.actors.database.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
+from rayft.actors.database.gateway.cluster.suspects import Suspects
+from rayft.actors.database.gateway.cluster.view import ClusterView
+from rayft.actors.database.rpc.replies import ANSWERS, Reply, Status
+from rayft.actors.database.rpc.requests import (
+    Administer,
+    Begin,
+    Commit,
+    Outcome,
+    Request,
+    Settle,
+    StateRequest,
+)
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["Answer", "Delivery"]
+
+# The pause in seconds after a refusal, before the same server is asked again.
+RETRY_SECONDS = 0.02
+# The pause after a read's server has died, in which other deaths are noticed.
+DEATH_SECONDS = 0.05
+# A server that has refused a read gets no other for so long.
+AVOID_SECONDS = 1.0
+# A gateway offers the leader a read only while it waits for fewer of its answers than this.
+LEADER_READS_MAX = 2
+# While a request waits for a leader, it checks its deadline so often.
+POLL_SECONDS = 0.25
+
+
+class Answer(Struct, gc=False):
+    """A reply, and the server that gave it."""
+
+    reply: Reply
+    server: int
+    term: int  # in which the server had to lead; 0 if it did not have to
+
+
+class Delivery:
+    """Delivers the requests of one gateway. Each request is sent on behalf of a ``Client``.
+
+    ``replication_timeout_s`` limits the wait for a leader, and is the time that an answer may take
+    beyond the request's own time limit.
+    """
+
+    def __init__(
+        self,
+        view: ClusterView,
+        replication_timeout_s: float,
+        queries: QuerySettings = DEFAULT_QUERIES,
+    ) -> None:
+        self.view = view
+        self.queries = queries
+        # The ids of explicit transactions that are open, and that their servers have not aborted.
+        self.open_transactions: set[int] = set()
+        self.database_names = DatabaseNames()
+        self._clock = view.clock
+        self._timeout = replication_timeout_s
+        self._ids = itertools.count(1)
+        self._open: dict[int, tuple[Request, int]] = {}  # with their sizes, by ascending id
+        self._terminated: set[int] = set()  # ids of requests that must not be sent again
+        self.in_doubt: set[int] = set()  # ids of writes whose outcome is being found out
+        self._suspects = Suspects()
+        self._bytes = 0
+
+    def new_id(self) -> int:
+        """Return a request id that no other request of this gateway has."""
+        return next(self._ids)
+
+    def check_open(self) -> None:
+        """Raise ``NotLeader`` if the gateway is about to end."""
+        if self.view.leaving:
+            raise NotLeader(error_texts.LEAVING)
+
+    def under_way(self) -> list[Request]:
+        """The requests that are not answered yet."""
+        return [request for request, _ in self._open.values()]
+
+    def terminate(self, request: Request) -> None:
+        """Mark a request as terminated, so that it is not sent again. This tells no server."""
+        self._terminated.add(request.id)
+
+    # ----------------------------------------------------------------- requests
+
+    def write(self, client: Client, request: Request) -> Steps[Answer]:
+        """Have the leader execute and commit a request exactly once, or not at all.
+
+        Raises ``NotLeader``, ``Overloaded`` or ``GraphError`` if it was not done, or
+        ``OutcomeUnknown``.
+        """
+        deadline = self._admit(request)
+        try:
+            while True:
+                leader, term = yield from self._leader(client, deadline)
+                if self._terminated:
+                    self._check_not_terminated(request)
+                try:
+                    reply = yield self._ask(client, leader, term, request, deadline)
+                except ServerLost as lost:
+                    reply = yield from self._resolve(client, request, deadline, lost)
+                    if reply.status is not Status.ABSENT:
+                        return Answer(reply, leader, term)
+                    self._lost(request, leader, term, lost)
+                    continue
+                except TimeoutError:
+                    raise OutcomeUnknown(error_texts.UNKNOWN) from None
+                if _is_answered(reply):
+                    if self._suspects:
+                        self._suspects.note_answer(request, self._clock())
+                    return Answer(reply, leader, term)
+                yield from self._refused(leader, term, reply)
+        except NotDone:
+            self._check_not_terminated(request)  # or a driver would run it again
+            raise
+        finally:
+            self._release(request)
+
+    def commit(self, client: Client, request: Commit, server: int, term: int) -> Steps[Reply]:
+        """Commit a transaction that was begun on ``server`` in ``term``.
+
+        The statuses ABSENT and NOT_LEADER say that it was not committed. Raises ``Overloaded`` if
+        it was not committed, or ``OutcomeUnknown``.
+        """
+        if 0 < term < self.view.term:  # the transaction ended with its leader's term
+            return Reply(request.id, Status.ABSENT)
+        deadline = self._admit(request)
+        request.term = term
+        try:
+            reply: Reply = yield self._ask(client, server, term, request, deadline)
+        except ServerLost as lost:
+            return (yield from self._resolve(client, request, deadline, lost))
+        except TimeoutError:
+            raise OutcomeUnknown(error_texts.UNKNOWN) from None
+        finally:
+            self._release(request)
+        _is_answered(reply)
+        return reply
+
+    def read(self, client: Client, request: StateRequest, *, away: bool = False) -> Steps[Answer]:
+        """Send a read request to one server after another, until one does not refuse it.
+
+        With ``away``, a follower is asked if there is one. Raises ``NotLeader`` if no server can
+        answer, or ``GraphError`` if the request is not to be sent again.
+        """
+        began, deadline = self._clock(), self._admit(request)
+        may_offer = True
+        try:
+            while True:
+                if not request.read_only:
+                    server, term = yield from self._leader(client, deadline)
+                elif server := self._choose_reader(request, away, may_offer):
+                    term = self.view.term if request.linearizable else 0
+                else:
+                    server, term = yield from self._await_reader(client, request, began, deadline)
+                if self._terminated:
+                    self._check_not_terminated(request)
+                try:
+                    reply = yield self._ask(client, server, term, request, deadline)
+                except ServerLost as lost:
+                    if self._lost(request, server, term, lost) and request.read_only:
+                        yield Pause(DEATH_SECONDS)
+                    continue
+                except TimeoutError:
+                    raise NotLeader(error_texts.NO_LEADER) from None
+                if _is_answered(reply):
+                    if self._suspects:
+                        self._suspects.note_answer(request, self._clock())
+                    return Answer(reply, server, term)
+                may_offer = False
+                if reply.status is Status.DECLINED:
+                    continue
+                if term:
+                    yield from self._refused(server, term, reply)
+                else:
+                    yield from self._avoid(server, reply, began, deadline)
+        except NotDone:
+            self._check_not_terminated(request)
+            raise
+        finally:
+            self._release(request)
+
+    def ask(
+        self,
+        client: Client,
+        request: Request,
+        server: int,
+        term: int = 0,
+        seconds: float | None = None,
+    ) -> Steps[Reply]:
+        """Send a request that only ``server`` can answer, while it leads in ``term`` if not 0.
+
+        Raises ``ServerLost``, or ``TimeoutError`` after ``seconds`` or the request's own limit.
+        Raises ``GraphError`` if it is the second server that has died under its statement.
+        """
+        if 0 < term < self.view.term:
+            raise ServerLost
+        deadline = self._admit(request)
+        if seconds is not None:
+            deadline = self._clock() + seconds
+        try:
+            reply: Reply = yield self._ask(client, server, term, request, deadline)
+        except ServerLost as lost:
+            if request.attempt:  # otherwise it was never sent
+                self._lost(request, server, term, lost)
+            raise
+        finally:
+            self._release(request)
+        if self._suspects:
+            self._suspects.note_answer(request, self._clock())
+        return reply
+
+    def settle(self, client: Client, request: Settle) -> Steps[Reply]:
+        """Ask leaders for a transaction's outcome until one answers.
+
+        Raises ``NotLeader`` or ``Overloaded`` if none does.
+        """
+        self._admit(request)
+        deadline = self._clock() + self._timeout
+        try:
+            while True:
+                leader, term = yield from self._leader(client, deadline + self._timeout)
+                try:
+                    reply: Reply = yield self._ask(client, leader, term, request, deadline)
+                except ServerLost:
+                    continue
+                except TimeoutError:
+                    raise NotLeader(error_texts.NOT_ANSWERED) from None
+                if _is_answered(reply):
+                    return reply
+                yield from self._refused(leader, term, reply)
+        finally:
+            self._release(request)
+
+    def administer(self, client: Client, request: Administer, *, changes: bool) -> Steps[Reply]:
+        """Have the leader execute a statement about servers exactly once, or not at all.
+
+        A later leader is told that an earlier one may have done it, and can tell whether it did.
+        A statement that ``changes`` nothing is given less time, and its outcome is never unknown.
+        Raises ``NotLeader`` or ``Overloaded`` if it was not done, or ``OutcomeUnknown``.
+        """
+        self._admit(request)
+        patience = limits.ADMINISTRATION_SECONDS_MAX if changes else self._timeout
+        deadline = self._clock() + patience
+        asked = 0  # the term of a leader that may have done it
+        try:
+            while True:
+                try:
+                    leader, term = yield from self._leader(
+                        client, deadline + self._timeout, asked, with_graph=False
+                    )
+                    reply: Reply = yield self._ask(client, leader, term, request, deadline)
+                except ServerLost:
+                    asked, request.repeated = term, True
+                    continue
+                except (NotLeader, TimeoutError) as error:
+                    if changes and (asked or isinstance(error, TimeoutError)):
+                        raise OutcomeUnknown(error_texts.UNKNOWN_CHANGE) from None
+                    raise NoLeader(error_texts.no_leader_because(self.view.silent())) from None
+                if _is_answered(reply):
+                    return reply
+                yield from self._refused(leader, term, reply)
+        finally:
+            self._release(request)
+
+    # ----------------------------------------------------------------- one sending
+
+    def _admit(self, request: Request) -> float:
+        """Give a request its id, and return the deadline of its answer. Raises ``Overloaded``."""
+        size = request.size
+        if len(self._open) >= limits.OUTSTANDING_REQUESTS_MAX:
+            raise Overloaded(error_texts.gateway_full(f"{len(self._open)} requests"))
+        if size and self._bytes and self._bytes + size > limits.OUTSTANDING_BYTES_MAX:
+            raise Overloaded(error_texts.gateway_full(f"requests of {self._bytes} bytes"))
+        request.id = next(self._ids)
+        self._open[request.id] = request, size
+        self._bytes += size
+        return self._clock() + self.queries.seconds(request.timeout_ms) + self._timeout
+
+    def _release(self, request: Request) -> None:
+        self._bytes -= self._open.pop(request.id)[1]
+        if self._terminated:
+            self._terminated.discard(request.id)
+
+    def _check_not_terminated(self, request: Request) -> None:
+        if request.id in self._terminated:
+            raise GraphError(error_texts.TERMINATED, code=codes.TRANSACTION_TERMINATED)
+
+    def _lost(self, request: Request, server: int, term: int, lost: ServerLost) -> bool:
+        """Record that a request was lost and not executed; return whether its server died.
+
+        A leader that was replaced without having said that it steps down counts as dead. Raises
+        ``GraphError`` if the request is not to be sent again.
+        """
+        self._check_not_terminated(request)
+        if isinstance(lost, AnswerLost) or 0 < term <= self.view.vacant_term:
+            return False
+        death = server, term or self.view.lost_at.get(server)  # the same for all that it had
+        self._suspects.note_death(request, death, self._clock())
+        return True
+
+    def _ask(
+        self, client: Client, server: int, term: int, request: Request, deadline: float
+    ) -> Ask:
+        """Make the step that sends a request once. Raises ``ServerLost`` if the server is gone."""
+        known = self.view.servers.get(server)
+        if known is None:
+            raise ServerLost
+        request.term, request.acknowledged = term, next(iter(self._open))
+        request.login, request.connection = client.login.number, client.number
+        if client.impersonated or client.login.token_user:
+            if known.introduction.format < formats.ROLES:  # it would overlook both fields
+                raise NotLeader(error_texts.NO_ROLES)
+            request.impersonated, request.token_user = client.impersonated, client.login.token_user
+        if type(request) is Begin:
+            format = known.introduction.format
+            if request.serializable and format < formats.SERIALIZABLE_TRANSACTIONS:
+                raise NotLeader(error_texts.NOT_SERIALIZABLE)
+            request.timeout_ms = max(ceil((deadline - self._timeout - self._clock()) * 1000), 1)
+        if client.routed and server == self.view.home:
+            return Ask(server, request, deadline, min(limits.ISOLATED_WRITE_SECONDS, self._timeout))
+        return Ask(server, request, deadline, self._timeout)
+
+    # ----------------------------------------------------------------- leaders
+
+    def routing_table(self, database: str) -> Steps[dict[str, Any]]:
+        """Build a routing table. If the leader was lost a moment ago, wait for the next one."""
+        view = self.view
+        end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
+        while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
+            yield Pause(min(left, POLL_SECONDS), for_leader=True)
+        return routing_table(view, database)
+
+    def _leader(
+        self, client: Client, deadline: float, after: int = 0, *, with_graph: bool = True
+    ) -> Steps[tuple[int, int]]:
+        """Wait until a living server leads in a term later than ``after``; return it and its term.
+
+        ``deadline`` is the deadline of the answer, so the wait ends earlier. Raises ``NotLeader``.
+        """
+        view, now = self.view, self._clock()
+        deadline -= self._timeout
+        if now >= deadline:  # what was sent now could only become unknown
+            raise NotLeader(error_texts.OUT_OF_TIME)
+        while view.term <= after or not (
+            view.serving_leader if with_graph else view.leader in view.servers
+        ):
+            left = min(deadline, now + self._timeout) - self._clock()
+            if left <= 0:
+                raise NoLeader(error_texts.NO_LEADER)
+            if client.routed and view.isolated and not after:
+                raise NoLeader(error_texts.ISOLATED)
+            yield Pause(min(left, POLL_SECONDS), for_leader=True)
+        return view.leader, view.term
+
+    def _refused(self, server: int, term: int, reply: Reply) -> Steps[None]:
+        """Clear the known leader after it has refused a request, and wait briefly for a new one."""
+        view = self.view
+        if view.leader == server and view.term == term:
+            view.forget_leader()
+            if reply.index > term:  # it is in a later term, so it will never lead this one
+                view.vacant_term = term
+        try:
+            yield Pause(RETRY_SECONDS)
+        finally:
+            if not view.leader and view.term == term > view.vacant_term:
+                view.leader = server  # there is no news: it may have been about to lead
+
+    def _resolve(
+        self, client: Client, write: Request, deadline: float, lost: ServerLost
+    ) -> Steps[Reply]:
+        """Find out whether a write whose server was lost is committed. If not, return ABSENT.
+
+        Only a leader of a later term can tell for good. One of the same term may still have the
+        write in its queue, unless it has answered it. The question is not subject to the limits of
+        ``_admit``: to refuse it would be to say "not done" of what may have been done.
+        """
+        after = write.term - 1 if isinstance(lost, AnswerLost) else write.term
+        question = Outcome(write=write.id, database=write.database)
+        if isinstance(write, Begin) and write.statement is not None:
+            question.statement = structs.replace(write.statement, parameters=b"")
+        self.in_doubt.add(write.id)
+        try:
+            while True:
+                try:
+                    leader, term = yield from self._leader(client, deadline + self._timeout, after)
+                    question.id = self.new_id()
+                    reply: Reply = yield self._ask(client, leader, term, question, deadline)
+                except ServerLost:
+                    continue
+                except (TimeoutError, NotLeader):
+                    raise OutcomeUnknown(error_texts.UNKNOWN) from None
+                if reply.status is Status.FORGOTTEN:
+                    raise OutcomeUnknown(error_texts.UNKNOWN)
+                if reply.status is not Status.NOT_LEADER:
+                    return reply
+                yield from self._refused(leader, term, reply)
+        finally:
+            self.in_doubt.discard(write.id)
+
+    # ----------------------------------------------------------------- readers
+
+    def _choose_reader(self, request: StateRequest, away: bool, may_offer: bool) -> int:
+        """The server that is to answer a request in read mode; 0 if one must be awaited.
+
+        A follower must ask the leader how far the log is before it answers a linearizable read.
+        The leader answers a small statement sooner than that, so it is offered the read while it
+        is not busy, or if a follower would only compete with it for a processor. It declines what
+        may take long, which then does not hold up writes.
+        """
+        view = self.view
+        request.linearizable = False
+        if isinstance(request, Begin):
+            request.only_if_small = False
+        if away and (followers := [s for s in sorted(view.servers) if self._reads_parts(s)]):
+            return followers[request.id % len(followers)]
+        if request.staleness_ms_max != 0:
+            return self._any_reader(request)
+        if not (self._is_reader(view.home) and view.servers[view.home].introduction.exact_reads):
+            request.linearizable = True
+            return 0
+        leader = view.serving_leader
+        if (
+            may_offer
+            and leader != view.home
+            and isinstance(request, Begin)
+            and request.statement is not None
+            and view.has_format(leader, formats.TYPED_MESSAGES)
+            and (
+                (known := view.servers[leader]).waiting < LEADER_READS_MAX
+                or known.shares_processors
+            )
+        ):
+            request.linearizable = request.only_if_small = True
+            return leader
+        return view.home
+
+    def _any_reader(self, request: Request) -> int:
+        view = self.view
+        if self._is_reader(view.home):
+            return view.home
+        # Only if no reader is left is a server asked that may be far behind, or no member.
+        servers = [server for server in sorted(view.servers) if not view.is_witness(server)]
+        readers = list(filter(self._is_reader, servers)) or servers
+        return readers[request.id % len(readers)] if readers else 0
+
+    def _is_reader(self, server_id: int) -> bool:
+        server = self.view.servers.get(server_id)
+        usable = server is not None and server.avoided_until <= self._clock()
+        return usable and self.view.may_read(server_id)
+
+    def _reads_parts(self, server_id: int) -> bool:
+        view = self.view
+        follows = server_id != view.leader and self._is_reader(server_id)
+        return follows and view.has_format(server_id, formats.COLUMNS)
+
+    def _await_reader(
+        self, client: Client, request: StateRequest, began: float, deadline: float
+    ) -> Steps[tuple[int, int]]:
+        """Wait for the leader if the request needs it, or else for any server with a graph."""
+        if request.linearizable:
+            soon = began + limits.LEADER_SECONDS_MAX + self._timeout
+            try:
+                return (yield from self._leader(client, min(deadline, soon)))
+            except NotLeader:
+                raise NoLeader(error_texts.NO_CURRENT_READ) from None
+        patience = min(deadline - self._timeout, self._clock() + self._timeout)
+        while not (server := self._any_reader(request)):
+            yield self._retry(patience, error_texts.NO_READER)
+        return server, 0
+
+    def _avoid(self, server_id: int, refusal: Reply, began: float, deadline: float) -> Steps[None]:
+        """Keep reads away from a server that has refused one, and pause before the next try."""
+        if server := self.view.servers.get(server_id):
+            server.avoided_until = self._clock() + AVOID_SECONDS
+        patience = limits.STALE_SECONDS_MAX if refusal.stale else self._timeout
+        reason = error_texts.STALE if refusal.stale else error_texts.NO_READER
+        yield self._retry(min(deadline, began + patience), reason)
+
+    def _retry(self, deadline: float, reason: str) -> Pause:
+        if self._clock() > deadline:
+            raise NotLeader(reason)
+        return Pause(RETRY_SECONDS)
+
+
+def _is_answered(reply: Reply) -> bool:
+    """Whether a reply is final; if not, another leader is asked. Raises ``Overloaded``."""
+    if reply.status in ANSWERS:
+        return True
+    if reply.status is Status.OVERLOADED:
+        raise Overloaded(error_texts.OVERLOADED)
+    return False

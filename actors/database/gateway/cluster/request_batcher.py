@@ -1,0 +1,87 @@
+"""Collects the requests for one server, so that they travel in one message.
+
+The requests of one turn of the event loop leave at its end, so messages grow with the load. No
+request waits for others to arrive: the server would rest while the gateway and its clients work.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+
+from rayft.actors.base import limits
+from rayft.actors.database.rpc.codec import MESSAGE_BYTES_MAX, encode_requests
+from rayft.actors.database.rpc.requests import Request
+
+__all__ = ["RequestBatcher"]
+
+# A request for which no client waits stays in the outbox for at most so long.
+LINGER_SECONDS = 0.004
+
+
+class RequestBatcher:
+    """The outbox for one incarnation of a server, which reads formats up to ``server_format``.
+
+    ``send`` takes a message, and may raise. ``lost`` is called with each request that was not sent.
+    """
+
+    def __init__(
+        self,
+        loop: asyncio.AbstractEventLoop,
+        server_format: int,
+        send: Callable[[bytes], None],
+        lost: Callable[[Request], None],
+    ) -> None:
+        self._loop = loop
+        self._format = server_format
+        self._send = send
+        self._lost = lost
+        self._requests: list[Request] = []
+        self._flushing = False  # they leave at the end of this turn of the loop
+        self._lingering = False  # a timer is set that sends whatever waits then
+
+    def put(self, request: Request, *, urgent: bool = True) -> None:
+        """Queue a request for the server. If not ``urgent``, it waits for the next message."""
+        self._requests.append(request)
+        if self._flushing:
+            return
+        if urgent:
+            self._flushing = True
+            self._loop.call_soon(self._flush)
+        elif not self._lingering:
+            self._lingering = True
+            self._loop.call_later(LINGER_SECONDS, self._end_lingering)
+
+    def close(self) -> None:
+        """Drop the queued requests, because the server is lost."""
+        self._requests = []
+
+    def _end_lingering(self) -> None:
+        self._lingering = False
+        self._flush()
+
+    def _flush(self) -> None:
+        batch, self._requests = self._requests, []
+        self._flushing = False
+        for piece in _messages(batch):
+            try:
+                self._send(encode_requests(piece, self._format))
+            except Exception:
+                for request in piece:
+                    self._lost(request)
+
+
+def _messages(batch: list[Request]) -> Iterator[list[Request]]:
+    """Split requests into lists that fit into a message each. A larger one goes alone."""
+    piece: list[Request] = []
+    size = 0
+    for request in batch:
+        request_bytes = request.size
+        full = len(piece) == limits.BATCH_REQUESTS_MAX or size + request_bytes > MESSAGE_BYTES_MAX
+        if piece and full:
+            yield piece
+            piece, size = [], 0
+        piece.append(request)
+        size += request_bytes
+    if piece:
+        yield piece

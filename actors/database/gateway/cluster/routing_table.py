@@ -1,0 +1,93 @@
+"""The routing table that neo4j:// drivers ask for, made from live leadership.
+
+A client that names no database has its home database, which the server knows. Drivers differ in
+whom they ask for the next table of such a database, when the present one is too old or its writer
+is lost. Each gets the answer with which it does not depend on the server in its URL alone:
+
+* Python's and JavaScript's look for routers in the table of *no* name, and keep a table under the
+  name in the reply (``db``). So the reply to them has no name. Python's then asks for a table in
+  each session, which naming the database avoids.
+* Go's remembers the name in the reply and asks that table's routers. Without a name it would ask
+  the server in the URL alone.
+* Java's always asks the server in the URL. So its table lasts, and lists all gateways for all
+  purposes: it loses one after the other, and needs a new table when it has none left.
+
+With a database's name in the request, all four ask the routers that they know.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from rayft.actors.database.gateway.cluster.view import ClusterView
+
+__all__ = ["home_routing_table", "routing_table"]
+
+# Seconds a driver may keep the table while nobody leads, or the leader has no gateway, so that it
+# asks again soon. Otherwise the operator's setting holds.
+TTL_AT_A_LOSS_SECONDS = 1
+# The lifetime of a table for a driver that can refresh it only from the server in its URL.
+TTL_LASTING_SECONDS = 7 * 24 * 3600
+
+
+def routing_table(view: ClusterView, database: str) -> dict[str, Any]:
+    """Build the routing table (Bolt's ``rt``) that drivers keep under the name ``database``.
+
+    The table has the gateways of the servers that may answer reads and that the leader hears. The
+    leader's gateway writes. While that is gone, the others do, by sending writes to the leader. The
+    followers' gateways read, and the leader's as well if there are fewer than two of them, so that
+    one death does not leave a driver without a reader. While nobody leads there is no writer.
+
+    An isolated gateway names the others, although it cannot reach them. Its client may.
+    """
+    if view.isolated:
+        others = [
+            a for s, a in sorted(view.addresses.items()) if s != view.home and view.may_read(s)
+        ]
+        everybody = others + [a for s, a in view.addresses.items() if s == view.home]
+        servers = _servers(others, everybody, everybody)
+        return {"ttl": TTL_AT_A_LOSS_SECONDS, "db": database, "servers": servers}
+    leader = view.serving_leader
+    unheard = view.unheard - {leader} if leader else frozenset()
+    gateways = sorted(view.gateways.items())
+    addresses = {s: g.address for s, g in gateways if view.may_read(s) and s not in unheard}
+    everybody = list(addresses.values())
+    writers = [addresses[leader]] if leader in addresses else everybody if leader else []
+    followers = [address for server, address in addresses.items() if server != leader]
+    return {
+        "ttl": view.table_seconds if leader in addresses else TTL_AT_A_LOSS_SECONDS,
+        "db": database,
+        "servers": _servers(writers, followers if len(followers) > 1 else everybody, everybody),
+    }
+
+
+def home_routing_table(table: dict[str, Any], hello: Mapping[str, Any]) -> dict[str, Any]:
+    """Adapt a routing table to a client that named no database, by the driver in ``hello``."""
+    driver = _driver(hello)
+    if driver in ("neo4j-python", "neo4j-javascript"):
+        del table["db"]
+    elif driver == "neo4j-java" and table["ttl"] != TTL_AT_A_LOSS_SECONDS:
+        everybody = table["servers"][-1]["addresses"]
+        table["servers"] = _servers(everybody, everybody, everybody)
+        table["ttl"] = TTL_LASTING_SECONDS
+    return table
+
+
+def _driver(hello: Mapping[str, Any]) -> str:
+    """The name of the driver that sent HELLO, in lower case.
+
+    ``bolt_agent`` is preferred: programs may overwrite ``user_agent``, which is all that older
+    drivers send.
+    """
+    agent = hello.get("bolt_agent")
+    product = agent.get("product") if isinstance(agent, dict) else hello.get("user_agent")
+    return product.partition("/")[0].lower() if isinstance(product, str) else ""
+
+
+def _servers(writers: list[str], readers: list[str], routers: list[str]) -> list[dict[str, Any]]:
+    return [
+        {"role": "WRITE", "addresses": writers},
+        {"role": "READ", "addresses": readers},
+        {"role": "ROUTE", "addresses": routers},
+    ]

@@ -1,0 +1,234 @@
+"""A gateway's link to one server: a socket channel while one is open, Ray calls otherwise.
+
+The gateway always is the end that connects (``actors/database/rpc/channels.py`` is the other one),
+so it listens nowhere but for clients. Its end lives in the gateway's event loop: replies are handed
+to the router in the turn of the loop in which they arrive.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Callable
+from typing import Any
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.connection import (
+    CONNECT_SECONDS_MAX,
+    dialing_context,
+    is_tls_wanted,
+    target_of,
+    tune,
+)
+from rayft.actors.database.rpc.frames import (
+    ANSWER_BYTES,
+    Caller,
+    FrameKind,
+    FrameReader,
+    Greeting,
+    HandshakeError,
+    encode_frame,
+)
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.message_order import Sender
+
+__all__ = ["ServerChannel"]
+
+
+# The pauses between attempts to connect.
+RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
+# Replies are acknowledged with the next request, or by themselves when so many bytes came, or so
+# many seconds passed.
+ACKNOWLEDGE_BYTES = 2**20
+ACKNOWLEDGE_SECONDS = 1.0
+# Requests that a server leaves unread; more are refused as if it were gone.
+UNREAD_BYTES_MAX = 256 * 2**20
+
+
+class _Protocol(asyncio.Protocol):
+    """The gateway's end of the socket: it performs the handshake, and then carries frames."""
+
+    def __init__(
+        self, greeting: Greeting, secret: bytes, replied: Callable[[bytes], None], sender: Sender
+    ) -> None:
+        self._greeting = greeting
+        self._secret = secret
+        self._replied = replied
+        self._sender = sender
+        self._transport: Any = None
+        self._answer = b""
+        self._reader: FrameReader | None = None
+        self._number = 0  # the number of the last message received from the server
+        self._unacknowledged_bytes = 0
+        self.ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = transport
+        self._transport.write(self._greeting.encode())
+
+    def data_received(self, data: bytes) -> None:
+        try:
+            if self._reader is None:
+                data = self._shake_hands(data)
+            if self._reader is not None:
+                for frame in self._reader.feed(data):
+                    self._take(frame.kind, frame.number, frame.acknowledged, frame.message)
+        except (HandshakeError, ValueError) as error:
+            log.warning("a channel is closed", error=str(error))
+            self._transport.abort()
+
+    def _shake_hands(self, data: bytes) -> bytes:
+        """Complete the handshake if its answer is whole, and return the bytes that follow it."""
+        self._answer += data
+        answer, rest = self._answer[:ANSWER_BYTES], self._answer[ANSWER_BYTES:]
+        if len(answer) == ANSWER_BYTES:
+            self._transport.write(self._greeting.confirm(self._secret, answer))
+            self._reader = FrameReader()
+            self._sender.opened(self._send)
+        return rest
+
+    def _take(self, kind: int, number: int, acknowledged: int, message: bytes) -> None:
+        self._sender.acknowledged(acknowledged)
+        if kind != FrameKind.REPLIES:
+            return
+        self._number = number
+        self._unacknowledged_bytes += len(message)
+        self._replied(message)
+        if self._unacknowledged_bytes > ACKNOWLEDGE_BYTES:
+            self.acknowledge()
+
+    def _send(self, number: int, message: bytes) -> None:
+        self._unacknowledged_bytes = 0
+        self._transport.write(encode_frame(FrameKind.REQUESTS, number, self._number, message))
+
+    def acknowledge(self) -> None:
+        if self._reader is not None and self._unacknowledged_bytes:
+            self._unacknowledged_bytes = 0
+            self._transport.write(encode_frame(FrameKind.ACKNOWLEDGEMENT, 0, self._number))
+
+    def close(self) -> None:
+        if self._transport is not None:
+            self._transport.abort()
+
+    def connection_lost(self, error: Exception | None) -> None:
+        if not self.ended.done():
+            self.ended.set_result(None)
+
+
+class ServerChannel:
+    """Sends a gateway's requests to one server, and reconnects. It belongs to one event loop.
+
+    Args:
+        key: the gateway's.
+        server: the incarnation of the server at the other end.
+        stream: higher than that of an earlier channel to the same incarnation.
+        replied: takes messages of replies.
+        found_local: is called when the server turns out to run on this machine.
+    """
+
+    def __init__(
+        self,
+        key: int,
+        server: Introduction,
+        stream: int,
+        replied: Callable[[bytes], None],
+        found_local: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._key = key
+        self._found_local = found_local
+        self._server = server
+        self._replied = replied
+        self._sender = Sender(self._call, stream)
+        self._protocol: _Protocol | None = None
+        self._keeper: asyncio.Task[None] | None = None
+        if server.endpoints:
+            self._keeper = asyncio.get_running_loop().create_task(self._keep_connected())
+
+    @property
+    def connected(self) -> bool:
+        """Whether a socket channel to the server is open."""
+        return self._sender.has_channel
+
+    def send(self, message: bytes) -> None:
+        """Send a message of requests to the server. Raises an error if it cannot be sent."""
+        if not self._server.endpoints:  # an older version, which knows no numbers
+            self._server.handle.submit.remote(self._key, message)
+            return
+        if self._sender.waiting_bytes > UNREAD_BYTES_MAX:
+            raise ConnectionError(f"server {self._server.server_id} does not read its requests")
+        self._sender.send(message)
+
+    def close(self) -> None:
+        """Close the channel and stop reconnecting, because the server is considered lost."""
+        if self._keeper is not None:
+            self._keeper.cancel()
+        if self._protocol is not None:
+            self._protocol.close()
+
+    def _call(self, stream: int, number: int, message: bytes) -> None:
+        self._server.handle.submit.remote(self._key, message, stream, number)
+
+    async def _keep_connected(self) -> None:
+        failures = 0
+        while True:
+            self._protocol = await self._connect()
+            if self._protocol is None:
+                await asyncio.sleep(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
+                failures += 1
+                continue
+            await self._watch(self._protocol)
+            if self._sender.has_channel:
+                failures = 0
+                log.info("channel closed", server=self._server.server_id)
+                self._sender.broke()
+            else:
+                await asyncio.sleep(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
+                failures += 1
+
+    async def _watch(self, protocol: _Protocol) -> None:
+        """Acknowledge replies periodically until the channel ends or its handshake times out."""
+        deadline = asyncio.get_running_loop().time() + CONNECT_SECONDS_MAX
+        while not protocol.ended.done():
+            await asyncio.wait([protocol.ended], timeout=ACKNOWLEDGE_SECONDS)
+            protocol.acknowledge()
+            if not self._sender.has_channel and asyncio.get_running_loop().time() > deadline:
+                protocol.close()  # whoever listens there does not answer
+
+    async def _connect(self) -> _Protocol | None:
+        """Connect to the server's first endpoint that can be reached; None if none can."""
+        for endpoint in self._server.endpoints:
+            target = target_of(endpoint)
+            if target is None:
+                continue
+            try:
+                async with asyncio.timeout(CONNECT_SECONDS_MAX):
+                    return await self._connect_to(*target)
+            except (OSError, TimeoutError, ssl.SSLError):
+                continue
+        return None
+
+    async def _connect_to(self, family: int, address: Any) -> _Protocol:
+        loop = asyncio.get_running_loop()
+        opened = socket.socket(family, socket.SOCK_STREAM)
+        try:
+            opened.setblocking(False)
+            await loop.sock_connect(opened, address)
+            tune(opened)
+            greeting = Greeting.new(Caller.GATEWAY, self._key, self._sender.stream)
+
+            def new_protocol() -> _Protocol:
+                return _Protocol(greeting, self._server.secret, self._replied, self._sender)
+
+            if family == getattr(socket, "AF_UNIX", None):
+                _, protocol = await loop.create_unix_connection(new_protocol, sock=opened)
+                self._found_local()
+            else:
+                encryption: dict[str, Any] = {}
+                if is_tls_wanted():
+                    encryption = {"ssl": dialing_context(), "server_hostname": address[0]}
+                _, protocol = await loop.create_connection(new_protocol, sock=opened, **encryption)
+        except BaseException:
+            opened.close()
+            raise
+        return protocol

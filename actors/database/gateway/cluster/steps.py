@@ -1,0 +1,53 @@
+"""The steps for which the gateway's pure code waits, and how it says so.
+
+Code without I/O is written as generators. A generator yields a step, and whoever runs it resumes it
+with the step's result, or throws the step's error into it. ``Router`` performs the two steps here.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from typing import Any, TypeAlias, TypeVar
+
+from msgspec import Struct
+
+from rayft.actors.database.rpc.requests import Request
+
+__all__ = ["AnswerLost", "Ask", "Pause", "ServerLost", "Step", "Steps"]
+
+T = TypeVar("T")
+
+
+class Step(Struct, gc=False):
+    """An operation that a generator waits for; the base class of ``Ask`` and ``Pause``."""
+
+
+class Ask(Step):
+    """The step that sends a request to a living server. Its result is the ``Reply``.
+
+    Ends with ``ServerLost``, or with ``TimeoutError`` at the deadline.
+    """
+
+    server: int
+    request: Request
+    deadline: float
+    # Once the server has stepped down as the leader, the reply is awaited for so many seconds.
+    patience: float
+
+
+class Pause(Step):
+    """The step that waits for ``seconds``. With ``for_leader``, a new leader ends it early."""
+
+    seconds: float
+    for_leader: bool = False
+
+
+Steps: TypeAlias = Generator[Step, Any, T]
+
+
+class ServerLost(Exception):
+    """The server died, or lost the leadership, before it answered."""
+
+
+class AnswerLost(ServerLost):
+    """The server has answered, and its answer is lost."""

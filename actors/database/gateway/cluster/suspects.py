@@ -1,0 +1,64 @@
+"""Statements under which a server has died.
+
+A statement that kills its server would kill one after the other if it were sent again each time,
+by the gateway or by a driver. But most statements that are under way at a death are innocent. So a
+statement is sent again once. At its second death it fails with a code that drivers do not retry.
+
+A statement is known by its text and parameters, so a driver's own retry counts, too. It is cleared
+when a server has answered it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+
+from rayft.actors.database.rpc.requests import Request, Statement
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["Suspects"]
+
+# As many as a gateway has under way; the oldest are forgotten first.
+SUSPECTS_MAX = 10_000
+# Longer than drivers go on with their retries (30 s), and than a statement runs by default.
+REMEMBERED_SECONDS = 900.0
+
+
+class Suspects(dict[int, tuple[Hashable, float]]):
+    """The last server death under each statement and its time, by the statement's hash."""
+
+    def note_death(self, request: Request, death: Hashable, now: float) -> None:
+        """Note that a request's server has died, and that nothing of the request was done.
+
+        ``death`` is equal for all requests that were under way at one death. Raises ``GraphError``
+        if it is not the first one under this statement.
+        """
+        statement = _statement_of(request)
+        if statement is None:
+            return
+        key = hash((statement.query, statement.parameters))
+        first, noted_at = self.get(key, (death, now))
+        if first != death and now - noted_at < REMEMBERED_SECONDS:
+            raise GraphError(
+                "Two servers were lost, one after the other, while they were running this "
+                "statement. It may be the cause, so it is not sent to another one. Nothing of its "
+                "transaction was done. Look at the servers' logs, and at the memory that the "
+                "statement needs and the functions that it calls, before you run it again.",
+                code=codes.STATEMENT_EXECUTION_FAILED,
+            )
+        self.pop(key, None)
+        self[key] = death, now
+        if len(self) > SUSPECTS_MAX:
+            del self[next(iter(self))]
+
+    def note_answer(self, request: Request, now: float) -> None:
+        """Clear an answered request's statement of suspicion. The table must not be empty."""
+        oldest, (_, noted_at) = next(iter(self.items()))
+        if now - noted_at >= REMEMBERED_SECONDS:
+            del self[oldest]
+        if (statement := _statement_of(request)) is not None:
+            self.pop(hash((statement.query, statement.parameters)), None)
+
+
+def _statement_of(request: Request) -> Statement | None:
+    return getattr(request, "statement", None)

@@ -1,0 +1,200 @@
+"""What a gateway knows of the cluster: which servers and gateways live, and who leads.
+
+The view is built from introductions and from what servers announce. Nothing is looked up on the
+path of a query.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from rayft.actors.base import limits
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.raft.ready import Role
+
+__all__ = ["ClusterView", "Server"]
+
+
+@dataclass(slots=True, eq=False)
+class Server:
+    """One incarnation of a server, and this gateway's load on it."""
+
+    introduction: Introduction
+    waiting: int = 0  # requests of this gateway that it has not answered
+    avoided_until: float = 0.0  # it has refused a read, and gets none until then
+    # It runs on the gateway's machine, which has no processor to spare for a second busy server.
+    shares_processors: bool = False
+
+
+class ClusterView:
+    """A gateway's knowledge of the cluster: the live servers and gateways, and the leader.
+
+    ``home`` is the id of the gateway's own server. ``clock`` returns monotonic seconds.
+    """
+
+    def __init__(self, home: int, clock: Callable[[], float], key: int = 0) -> None:
+        self.home = home
+        self.key = key  # by which servers and other gateways know this gateway
+        self.clock = clock
+        self.leaving = False  # this gateway is about to end, and begins nothing new
+        self.table_seconds = limits.ROUTING_TABLE_SECONDS  # for which drivers keep a routing table
+        self.leader = 0
+        self.leaderless_at = clock()  # when ``leader`` last became 0
+        self.term = 0
+        self.vacant_term = 0  # the newest term whose leader has stepped down
+        self.servers: dict[int, Server] = {}  # those that live, by id
+        # By server id, and the number of the process among those that share the server's port.
+        self.gateway_processes: dict[tuple[int, int], Introduction] = {}
+        self.addresses: dict[int, str] = {}  # of all gateways that were ever met, by server id
+        # The members that may answer reads on their own; None until a leader has named them.
+        self.readers: frozenset[int] | None = None
+        self.unheard: frozenset[int] = frozenset()  # members that do not answer the leader
+        self._readers_term = self._unheard_term = 0
+        self._term_leader = 0  # the server that leads in ``term``, or led
+        self._lost_leader: Introduction | None = None  # out of reach when it was last heard of
+        self.lost_at: dict[int, float] = {}  # when each lost server was last heard of
+        self._home_leads = False  # according to the home server's own announcement
+        self._deposed_at: float | None = (
+            None  # when ``home`` stepped down, if no leader is in reach
+        )
+
+    # ----------------------------------------------------------------- news
+
+    def meet(self, newcomer: Introduction) -> bool:
+        """Record a server or gateway that has introduced itself, and return whether it is new."""
+        if self._is_foreign(newcomer):
+            return False
+        if newcomer.kind == "gateway":
+            place = newcomer.server_id, newcomer.process
+            before = self.gateway_processes.get(place)
+            if before is not None and before.incarnation > newcomer.incarnation:
+                return False
+            self.gateway_processes[place] = newcomer
+            self.addresses[newcomer.server_id] = newcomer.address
+            return before is None or before.key != newcomer.key
+        known = self.servers.get(newcomer.server_id)
+        if known is not None:
+            if known.introduction.incarnation >= newcomer.incarnation:
+                return False
+            self.lose(known.introduction)
+        self.servers[newcomer.server_id] = Server(newcomer)
+        if newcomer.server_id == self.home:
+            for other in filter(self._is_foreign, self.introductions()):
+                self.lose(other)
+        found_again = newcomer is self._lost_leader and self._term_leader == newcomer.server_id
+        if found_again and self.term > self.vacant_term:
+            self.leader = newcomer.server_id  # it refuses requests if it no longer leads
+        if self.leader == newcomer.server_id:
+            self._deposed_at = None
+        return True
+
+    def _is_foreign(self, newcomer: Introduction) -> bool:
+        """Whether a server belongs to another cluster than this gateway's own server."""
+        home = self.servers.get(self.home)
+        ours = home.introduction.cluster_id if home is not None else ""
+        theirs = newcomer.cluster_id
+        return newcomer.server_id != self.home and "" not in (ours, theirs) and ours != theirs
+
+    def lose(self, gone: Introduction) -> None:
+        """Record that a server or gateway has ended, or is out of reach."""
+        if gone.kind == "gateway":
+            if self.gateway_processes.get((gone.server_id, gone.process)) is gone:
+                del self.gateway_processes[gone.server_id, gone.process]
+            return
+        server = self.servers.get(gone.server_id)
+        if server is None or server.introduction is not gone:
+            return
+        del self.servers[gone.server_id]
+        self.lost_at[gone.server_id] = self.clock()
+        if self.leader == gone.server_id:
+            self._lost_leader = gone
+            self.forget_leader()
+
+    def forget_leader(self) -> None:
+        """Record that no leader is known."""
+        if self.leader:
+            self.leader, self.leaderless_at = 0, self.clock()
+
+    def on_announcement(self, server_id: int, term: int, leader: int, role: int) -> None:
+        """Record the leader that a server in ``role`` has announced. A later term wins.
+
+        A term without a leader counts for nothing. A candidate that loses power before it has
+        synced its term leaves no trace of it, and the next leader's term may be an earlier one.
+        Only a leader ends its own leadership. Others may be heard first: a candidate's news can
+        arrive after its voters have said that it has won.
+        """
+        if leader:
+            if term >= self.term and term > self.vacant_term:
+                self.term, self.leader, self._term_leader = term, leader, leader
+        elif server_id == self._term_leader and (
+            term > self.term or (term == self.term and role != Role.CANDIDATE)
+        ):
+            self.vacant_term = self.term
+            self.forget_leader()
+        if server_id == self.home:
+            if self._home_leads and leader != self.home:
+                self._deposed_at = self.clock()
+            self._home_leads = leader == self.home
+        if self.leader in self.servers:
+            self._deposed_at = None
+
+    def on_readers(self, term: int, readers: tuple[int, ...]) -> None:
+        """Record the members that may answer reads, according to the leader of ``term``."""
+        if term >= self._readers_term:
+            self._readers_term, self.readers = term, frozenset(readers)
+
+    def on_unheard(self, term: int, members: tuple[int, ...]) -> None:
+        """Record the members that do not answer the leader of ``term``."""
+        if term >= self._unheard_term:
+            self._unheard_term, self.unheard = term, frozenset(members)
+
+    # ----------------------------------------------------------------- questions
+
+    @property
+    def serving_leader(self) -> int:
+        """The id of the leader if it is alive and has a graph, otherwise 0."""
+        server = self.servers.get(self.leader)
+        return self.leader if server is not None and not server.introduction.witness else 0
+
+    @property
+    def isolated(self) -> bool:
+        """Whether the gateway's own server has lost its majority, and no successor is in reach.
+
+        The other servers may well have a leader that cannot be seen from here.
+        """
+        since = self._deposed_at
+        return since is not None and self.clock() - since >= limits.ISOLATED_SECONDS
+
+    @property
+    def gateways(self) -> dict[int, Introduction]:
+        """One living gateway process for each server id."""
+        return {server: one for (server, _), one in self.gateway_processes.items()}
+
+    def introductions(self) -> list[Introduction]:
+        """The introductions of the servers that are alive."""
+        return [server.introduction for server in self.servers.values()]
+
+    def is_witness(self, server_id: int) -> bool:
+        """Whether a server is known to have no graph."""
+        known = self.servers.get(server_id)
+        return known is not None and known.introduction.witness
+
+    def may_read(self, server_id: int) -> bool:
+        """Whether a server may answer reads on its own, as far as is known."""
+        listed = self.readers is None or server_id in self.readers
+        return listed and not self.is_witness(server_id)
+
+    def has_format(self, server_id: int, needed: int) -> bool:
+        """Whether a server is alive and reads message format ``needed`` (``formats.py``)."""
+        known = self.servers.get(server_id)
+        return known is not None and known.introduction.format >= needed
+
+    def silent(self) -> dict[int, int | None]:
+        """The unreachable members, each with the seconds since it was last heard, if known."""
+        now = self.clock()
+        known = self.readers if self.readers is not None else frozenset(self.lost_at)
+        return {
+            server: round(now - self.lost_at[server]) if server in self.lost_at else None
+            for server in sorted(known - self.servers.keys())
+        }

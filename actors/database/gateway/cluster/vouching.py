@@ -1,0 +1,72 @@
+"""A gateway vouches for the server of its host while that server is stalled.
+
+One call that holds the interpreter's lock, such as a sort or a user's function, stops all threads
+of a server, and so its heartbeats. The gateway is another process. It looks at the server's pulse
+(``rpc/pulse.py``) once in each heartbeat interval. If the pulse is late and the process runs, it
+tells the other servers, which then do not time the server out (``raft/stalls.py``).
+
+Nobody vouches for a server that is dead or stopped, or for longer than ``STALL_SECONDS_MAX``. If
+the host is cut off or loses power, the gateway's messages are lost like the server's own.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Protocol
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.pulse import Beat
+from rayft.actors.database.rpc.requests import Vouch
+
+__all__ = ["PulseSource", "vouch_for"]
+
+
+# Between two looks at the pulse of a server whose loop has not begun.
+FIRST_LOOK_MS = 100
+# A shorter stall would not have caused an election with the default time-outs, and is not logged.
+LOGGED_MS_MIN = 500
+
+
+class PulseSource(Protocol):
+    """Reads a server's pulse: a ``rpc.pulse.PulseReader``, or the simulator's substitute."""
+
+    def read(self) -> Beat: ...
+
+    def is_running(self) -> bool: ...
+
+
+async def vouch_for(
+    server: Introduction, pulse: PulseSource, router: Router, clock: Callable[[], float]
+) -> None:
+    """Vouch for one incarnation of the gateway's server whenever it stalls, until it is lost.
+
+    ``clock`` is the same clock that the server reads.
+    """
+    view, vouched_ms = router.view, 0
+    while (known := view.servers.get(server.server_id)) and known.introduction is server:
+        now_ms = int(clock() * 1000)  # first, or a pause of this process would look like a stall
+        beat = pulse.read()
+        late_ms = now_ms - beat.due_ms
+        if _is_vouched_for(late_ms, beat) and pulse.is_running():
+            vouched_ms = late_ms
+            for peer in view.servers:
+                if peer != server.server_id and view.has_format(peer, formats.VOUCHING):
+                    vouch = Vouch(
+                        server=server.server_id, server_term=beat.term, leader=beat.leader
+                    )
+                    router.notify(vouch, peer)
+        elif vouched_ms:
+            if vouched_ms >= LOGGED_MS_MIN:
+                outcome = "goes on" if late_ms < vouched_ms else "is no longer vouched for"
+                log.warning(f"the server was stalled, and {outcome}", seconds=vouched_ms / 1000)
+            vouched_ms = 0
+        await asyncio.sleep((beat.interval_ms or FIRST_LOOK_MS) / 1000)
+
+
+def _is_vouched_for(late_ms: int, beat: Beat) -> bool:
+    """Whether a pulse shows a stall, within the limit, of a server that leads or follows."""
+    return beat.leader != 0 and beat.interval_ms // 2 < late_ms <= limits.STALL_SECONDS_MAX * 1000

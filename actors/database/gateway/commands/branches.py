@@ -1,0 +1,142 @@
+"""Commands about branches and the past. The gateway resolves parameters, and the leader decides."""
+
+from __future__ import annotations
+
+import asyncio
+from math import ceil
+from typing import Any, Final
+
+from neo4j.time import DateTime, Duration
+
+from rayft.actors.base import formats
+from rayft.actors.base.errors import OLDER
+from rayft.actors.database.databases import changes
+from rayft.actors.database.databases.directory import SEPARATOR, decode_records
+from rayft.actors.database.databases.positions import datetime_of, position_of
+from rayft.actors.database.gateway.cluster.caller import value_of
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.databases import (
+    apply_change,
+    if_taken,
+    name_of,
+    request_for,
+)
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.conflict_rows import decode_row
+from rayft.bolt import status as codes
+from rayft.graph.branches import conflicts
+from rayft.graph.cypher.syntax import Parameter
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
+
+__all__ = ["FUNCTIONS"]
+
+_COLUMNS: Final = ["name", "branch", "parent", "owner", "createdAt", "expiresAt", "memory"]
+_PAST_COLUMNS: Final = ["name", "retention", "oldest", "bytes", "limit"]
+_LIFETIME_SECONDS_MAX: Final = 100 * 365 * 86_400
+
+
+def _parent(context: Context, parent: c.Text | None) -> str:
+    """The parent that a command names; empty if it names none."""
+    name = "" if parent is None else name_of(context, parent)
+    if parent is not None and not name:
+        raise changes.refused("The name of a database cannot be empty")
+    return name
+
+
+def _names(context: Context, action: c.BranchAction) -> tuple[str, str, str]:
+    """The first fields of a ``BranchChange``."""
+    return name_of(context, action.name), _parent(context, action.parent), context.step.database
+
+
+def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:
+    """How long a new branch lives; 0 for no limit, which a null parameter asks for, too."""
+    given = action.lifetime
+    count = context.value(given) if isinstance(given, Parameter) else given
+    if count is None:
+        return 0
+    seconds = 0.0 if type(count) not in (int, float) else float(count) * action.unit_seconds
+    if not 0 < seconds <= _LIFETIME_SECONDS_MAX:
+        raise changes.refused(
+            f"EXPIRES IN needs a number above 0, and at most 100 years, not {count!r:.100}"
+        )
+    return ceil(seconds * 1000)
+
+
+async def _change(context: Context, action: c.BranchAction) -> Table | None:
+    names = _names(context, action)
+    change: changes.Change
+    match action:
+        case c.CreateBranch():
+            as_of = "" if action.as_of is None else position_of(context.value(action.as_of)).text
+            lifetime_ms = _lifetime_ms(context, action)
+            change = changes.CreateBranch(*names, if_taken(action), lifetime_ms, as_of)
+        case c.DropBranch():
+            change = changes.DropBranch(*names, action.if_exists)
+        case c.MergeBranch():
+            if action.keep and _has_older_leader(context):
+                raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
+            change = changes.MergeBranch(*names, action.keep)
+        case _:
+            change = changes.ResetBranch(*names)
+    return await apply_change(context, [request_for(change)])
+
+
+async def _show_conflicts(context: Context, action: c.ShowBranchConflicts) -> Table:
+    change = changes.BranchConflicts(*_names(context, action), not _has_older_leader(context))
+    rows = value_of(await context.caller.write(request_for(change)))
+    return list(conflicts.COLUMNS), await asyncio.to_thread(lambda: list(map(decode_row, rows)))
+
+
+def _has_older_leader(context: Context) -> bool:
+    view = context.caller.view
+    leader = view.serving_leader
+    return bool(leader) and not view.has_format(leader, formats.MERGE_CONFLICTS)
+
+
+def _time(time_ms: int) -> DateTime | None:
+    return datetime_of(time_ms) if time_ms else None
+
+
+async def _show(context: Context, action: c.ShowBranches) -> Table:
+    found = await context.caller.read(requests.ShowBranches(parent=_parent(context, action.parent)))
+    rows = []
+    for record, size in zip(decode_records(found["records"]), found["bytes"], strict=True):
+        parent, _, branch = record.name.partition(SEPARATOR)
+        times = _time(record.created_ms), _time(record.expires_ms)
+        rows.append([record.name, branch, parent, record.owner or None, *times, size])
+    return _COLUMNS, sorted(rows, key=lambda row: str(row[0]))
+
+
+async def _show_past(context: Context, action: c.ShowPast) -> Table:
+    found = await context.caller.read(requests.ShowPast(name=_parent(context, action.name)))
+    rows = [
+        [name, Duration(days=seconds // 86_400, seconds=seconds % 86_400), _time(oldest), *sizes]
+        for name, seconds, oldest, *sizes in sorted(found)
+    ]
+    return _PAST_COLUMNS, rows
+
+
+async def _reset(context: Context, action: c.ResetDatabase) -> Table | None:
+    to = position_of(context.value(action.to)).text
+    change = changes.ResetDatabase(name_of(context, action.name), to)
+    return await apply_change(context, [request_for(change)])
+
+
+async def _erase(context: Context, action: c.ErasePast) -> Table | None:
+    change = changes.ErasePast(name_of(context, action.name))
+    return await apply_change(context, [request_for(change)])
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.CreateBranch: _change,
+    c.ResetBranch: _change,
+    c.DropBranch: _change,
+    c.MergeBranch: _change,
+    c.ShowBranchConflicts: _show_conflicts,
+    c.ShowBranches: _show,
+    c.ShowPast: _show_past,
+    c.ResetDatabase: _reset,
+    c.ErasePast: _erase,
+}

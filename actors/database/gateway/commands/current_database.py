@@ -1,0 +1,67 @@
+"""Memgraph's commands that choose and show the database of a connection."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.gateway.session.databases import real_name, requested_name
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax import commands as c
+
+__all__ = ["FUNCTIONS", "resolved", "with_current"]
+
+# The handle, and Java's driver, take any connection of their pool for each query of a session.
+_ROTATING_AGENTS: Final = ("rayft", "neo4j-java/")
+
+
+async def resolved(context: Context, name: str) -> str:
+    """The real name of a database, or of the home database for "". Raises ``RequestFailed``."""
+    router = context.caller.router
+    return await router.run(real_name(router.delivery, context.caller.client, name))
+
+
+async def _use(context: Context, action: c.UseDatabase) -> Table:
+    """Choose the database of the connection's later transactions, if that can be relied on."""
+    name = requested_name(context.string(action.name))
+    wanted, obstacle = await resolved(context, name), _obstacle(context)
+    if not obstacle:
+        context.caller.client.database = name
+    elif wanted != await resolved(context, context.step.database):
+        raise RequestFailed(
+            codes.STATEMENT_ARGUMENT_ERROR,
+            f"USE DATABASE cannot change the database here, because {obstacle}. Open a session "
+            f"for '{wanted}', or begin each query with USE `{wanted}`. Nothing was changed.",
+        )
+    return [], []
+
+
+def _obstacle(context: Context) -> str:
+    """Why the client's next statement might not run in the database that it chooses now."""
+    client = context.caller.client
+    if context.step.explicit:
+        return "a transaction is open"
+    if context.step.database_named:
+        return "the session names its database"
+    if client.routed or client.agent.lower().startswith(_ROTATING_AGENTS):
+        return "this client may send its next query over another connection"
+    return ""
+
+
+async def _show(context: Context, action: c.ShowCurrentDatabase) -> Table:
+    return ["Current"], [[await resolved(context, context.step.database)]]
+
+
+def with_current(table: Table, current: str) -> Table:
+    """Make the rows of a bare SHOW DATABASE serve the clients of both Neo4j and Memgraph.
+
+    The former expect all databases. The latter read the first value, or the column ``Current``.
+    """
+    fields, rows = table
+    ordered = sorted(rows, key=lambda row: row[0] != current)
+    return [*fields, "Current"], [[*row, current or None] for row in ordered]
+
+
+FUNCTIONS: Final[dict[type, Any]] = {c.UseDatabase: _use, c.ShowCurrentDatabase: _show}

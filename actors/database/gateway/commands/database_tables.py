@@ -1,0 +1,196 @@
+"""The rows of SHOW DATABASES and SHOW ALIASES.
+
+A gateway has no directory of its own, and asks a server for each of these commands. Tools for Neo4j
+also expect a database ``system``, which has no graph.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, Final
+
+from msgspec import structs
+from neo4j.time import DateTime
+
+from rayft.actors.base import formats, limits
+from rayft.actors.database.databases.directory import (
+    DEFAULT_DATABASE,
+    FIRST,
+    SYSTEM,
+    DatabaseRecord,
+    decode_records,
+)
+from rayft.actors.database.databases.positions import datetime_of
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.cluster.view import ClusterView
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.rpc import requests
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.cypher.syntax.expressions import Binary, Expression, Literal, Parameter, Variable
+from rayft.graph.cypher.syntax.server_tables import MORE_COLUMNS, SHOWN_COLUMNS
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.cdc.change_log import OFF
+
+__all__ = ["FUNCTIONS", "Listing", "database_rows", "default_language", "shown_databases"]
+
+_ALIAS_COLUMNS: Final = ["name", "composite", "database", "location", "url", "user"]
+
+
+@dataclass(frozen=True, slots=True)
+class Listing:
+    """The databases that a user may see, without ``system``."""
+
+    records: Sequence[DatabaseRecord]
+    home: str = DEFAULT_DATABASE
+    inherited: bool = False  # see ``Directory``
+
+
+async def default_language(caller: Caller) -> int | None:
+    """Fetch the default version of Cypher in the caller's database; None if no server answers."""
+    view = caller.view
+    try:
+        version: int = await caller.ask(view.serving_leader or view.home, requests.ShowLanguage())
+    except (ServerLost, TimeoutError):
+        return None
+    except GraphError as error:
+        if error.code != codes.DATABASE_UNAVAILABLE:
+            raise
+        return 5  # an older server, which knows no other
+    return version
+
+
+async def shown_databases(
+    caller: Caller, names: Sequence[str] | None = None, *, for_aliases: bool = False
+) -> Listing:
+    """Fetch the databases, or those with one of ``names``; "" stands for the home database.
+
+    The leader is asked first. Clients want the answer most when there is none, so then any server
+    will do. If none can tell, only the default database is known to exist.
+    """
+    view, wanted = caller.view, None if names is None else list(names)
+    attempts = [(view.serving_leader, requests.ShowDatabases(names=wanted))]
+    for server in sorted(view.servers, key=lambda server: server != view.home):
+        local = requests.ShowDatabases(
+            names=wanted, read_only=True, staleness_ms_max=requests.ANY_STALENESS
+        )
+        attempts.append((server, local))
+    for server, request in attempts:
+        request.for_aliases = for_aliases
+        if view.has_format(server, formats.DATABASES) and not view.is_witness(server):
+            with suppress(ServerLost, TimeoutError):
+                found = await caller.ask(server, request, limits.LISTING_SECONDS_MAX)
+                return Listing(decode_records(found["records"]), found["home"], found["inherited"])
+    if names is not None and {"", *FIRST.names}.isdisjoint(names):
+        return Listing([])
+    return Listing([structs.replace(FIRST, language=await default_language(caller) or 0)])
+
+
+def database_rows(
+    view: ClusterView, listing: Listing, *, with_system: bool = True, with_details: bool = True
+) -> Table:
+    """The rows of SHOW DATABASES: one for each database and server.
+
+    Without details, they lack the columns that only YIELD shows.
+    """
+    known = sorted({*view.servers, *view.gateways, *view.silent()})
+    servers = [server for server in known if not view.is_witness(server)]
+    readable = sum(map(view.may_read, servers))
+    places = [(server, _place(view, server)) for server in servers]
+    rows: list[list[Any]] = []
+    records = [*listing.records, *([SYSTEM] if with_system else [])]
+    for record in sorted(records, key=lambda record: record.name):
+        kind = "system" if record is SYSTEM else "standard"
+        access = "read-only" if record.read_only else "read-write"
+        status = "online" if record.online else "offline"
+        first = [record.name, kind, list(record.aliases), access]
+        roles = [record.name == DEFAULT_DATABASE, record.name == listing.home, []]
+        details = _details(record, listing) if with_details else []
+        for server, place in places:
+            current = [status, ""]
+            if server not in view.servers:
+                current = ["unknown", f"Server {server} is out of reach."]
+            row = [*first, *place, status, *current, *roles]
+            if with_details:
+                row += [record.uuid or None, str(server), readable, len(servers) - readable]
+            rows.append(row + details)
+    return [*SHOWN_COLUMNS["databases"], *(MORE_COLUMNS["databases"] if with_details else ())], rows
+
+
+def _details(record: DatabaseRecord, listing: Listing) -> list[Any]:
+    """The last columns, which are the same for all servers."""
+    language = f"CYPHER {record.language}" if record.language else None
+    return [None, None, _created(record), *[None] * 5, language, _options(record, listing)]
+
+
+def _place(view: ClusterView, server: int) -> list[Any]:
+    """One server's values for the columns ``address``, ``role`` and ``writer``."""
+    gateway = view.gateways.get(server)
+    return [
+        None if gateway is None else gateway.address,
+        "primary" if view.may_read(server) else "secondary",
+        server == view.serving_leader,
+    ]
+
+
+def _created(record: DatabaseRecord) -> DateTime | None:
+    return datetime_of(record.created_ms) if record.created_ms else None
+
+
+def _options(record: DatabaseRecord, listing: Listing) -> dict[str, Any]:
+    options = {
+        "txLogEnrichment": record.capture != OFF and record.capture,
+        "memoryLimit": record.memory_bytes_max,
+        "pastRetention": record.past_seconds,
+        "pastLimit": record.past_bytes_max,
+        "fallback": listing.inherited and record.name == DEFAULT_DATABASE,
+    }
+    return {key: value for key, value in options.items() if value}
+
+
+async def _show(context: Context, action: c.ShowDatabases) -> Table:
+    names = [str(context.value(name)).lower() for name in action.names] or _only_name(context)
+    listing = await shown_databases(context.caller, names)
+    with_system = names is None or SYSTEM.name in names
+    with_details = context.step.command.selection is not None
+    view = context.caller.view
+    return database_rows(view, listing, with_system=with_system, with_details=with_details)
+
+
+def _only_name(context: Context) -> list[str] | None:
+    """The one name that the command's WHERE lets pass, so that no other row need be made."""
+    selection = context.step.command.selection
+    if selection is None or selection.order is not None:
+        return None
+    variable = Variable(dict(selection.yields or (("name", "name"),)).get("name", ""))
+
+    def name_in(condition: Expression | None) -> Any:
+        match condition:
+            case Binary("AND", left, right):
+                return name_in(left) or name_in(right)
+            case Binary("=", left, Literal(value)) if left == variable:
+                return value
+            case Binary("=", left, Parameter() as parameter) if left == variable:
+                return context.parameters.get(parameter.name)
+        return None
+
+    name = name_in(selection.where)
+    return [name] if isinstance(name, str) else None
+
+
+async def _show_aliases(context: Context, action: c.ShowAliases) -> Table:
+    names = None if action.name is None else [context.string(action.name).lower()]
+    rows = [
+        [alias, None, record.name, "local", None, None]
+        for record in (await shown_databases(context.caller, names, for_aliases=True)).records
+        for alias in record.aliases
+        if names is None or alias in names
+    ]
+    return _ALIAS_COLUMNS, sorted(rows, key=lambda row: str(row[0]))
+
+
+FUNCTIONS: Final[dict[type, Any]] = {c.ShowDatabases: _show, c.ShowAliases: _show_aliases}

@@ -1,0 +1,194 @@
+"""Commands that create, alter and drop databases and aliases, and the steps of a restore.
+
+The gateway resolves parameters and checks options. The leader decides (``databases/changes.py``).
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from typing import Any, Final
+
+from rayft.actors.database.databases import changes
+from rayft.actors.database.databases.changes import Change, IfTaken
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, not_found
+from rayft.actors.database.databases.options import Options, read_options
+from rayft.actors.database.gateway.cluster.caller import Caller, value_of
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replies import Reply
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax import Parameter
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.cdc.change_log import OFF
+
+__all__ = ["FUNCTIONS", "apply_change", "change_log", "if_taken", "name_of", "request_for"]
+
+_PACKER = Packer()
+# No name or alias is longer, and no server is sent a longer text.
+_NAME_CHARS_MAX: Final = 256
+
+
+def name_of(context: Context, text: c.Text) -> str:
+    return context.string(text)[:_NAME_CHARS_MAX]
+
+
+def if_taken(action: c.CreateDatabase | c.CreateAlias | c.CreateBranch) -> IfTaken:
+    if action.replaces:
+        return IfTaken.REPLACE
+    return IfTaken.SKIP if action.if_not_exists else IfTaken.FAIL
+
+
+def _options(context: Context, given: tuple[c.DatabaseOption, ...] | Parameter) -> Options:
+    if not isinstance(given, Parameter):
+        return read_options(
+            (key, context.value(value) if isinstance(value, Parameter) else value)
+            for key, value in given
+        )
+    if not isinstance(values := context.value(given), dict):
+        text = f"The parameter ${given.name} must be a map. Nothing was changed."
+        raise GraphError(text, code=codes.STATEMENT_TYPE_ERROR)
+    return read_options(values.items())
+
+
+def request_for(change: Change) -> requests.Request:
+    return requests.ChangeDatabases(change=changes.encode_change(change))
+
+
+async def apply_change(
+    context: Context,
+    sent: list[requests.Request],
+    on_error: Callable[[GraphError], None] | None = None,
+) -> Table | None:
+    """Send the leader a command's requests, now or at COMMIT; no rows if nothing has changed.
+
+    ``on_error`` may let a refusal pass, or raise another error in its place.
+    """
+    replies: list[Reply] = []
+
+    async def send() -> int:
+        try:
+            replies.extend([await context.caller.write(request) for request in sent])
+        except GraphError as error:
+            if on_error is None:
+                raise
+            on_error(error)
+        return replies[-1].index if replies else 0
+
+    await context.apply(send)
+    is_deferred = context.step.held is not None
+    return None if is_deferred or any(not reply.body for reply in replies) else ([], [])
+
+
+async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
+    options = _options(context, action.options)
+    if options.fallback is not None:
+        text = "A new database cannot have the option fallback. Nothing was changed."
+        raise GraphError(text, code=codes.STATEMENT_ARGUMENT_ERROR)
+    change = changes.CreateDatabase(
+        name_of(context, action.name),
+        if_taken(action),
+        action.language,
+        options.memory_bytes_max or 0,
+        options.capture or OFF,
+        guarded=context.step.database != SYSTEM_DATABASE,
+        past_seconds=options.past_seconds or 0,
+        past_bytes_max=options.past_bytes_max or 0,
+    )
+
+    def as_before_the_upgrade(error: GraphError) -> None:
+        # Programs that fall back to the default database do so only after this error.
+        if change.guarded and error.code == codes.DATABASE_UNAVAILABLE:
+            raise GraphError(error.message, code=codes.UNSUPPORTED_COMMAND)
+        raise error
+
+    return await apply_change(context, [request_for(change)], as_before_the_upgrade)
+
+
+async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
+    """Alter a database. Its language and change log have requests that format 3 knows, too."""
+    name, options = name_of(context, action.name).lower(), _options(context, action.options)
+    if not name:  # which a request would take for the home database
+        raise not_found(name)
+    change = changes.AlterDatabase(
+        name,
+        read_only=action.read_only,
+        memory_bytes_max=options.memory_bytes_max,
+        fallback=options.fallback,
+        past_seconds=options.past_seconds,
+        past_bytes_max=options.past_bytes_max,
+    )
+    sent: list[requests.Request] = []
+    if action.language is not None:
+        sent.append(requests.SetLanguage(version=action.language, database=name))
+    if options.capture is not None:
+        sent.append(_change_log_request({"mode": options.capture}, name))
+    if change != changes.AlterDatabase(name) or not sent:
+        sent.insert(0, request_for(change))
+
+    def unless_missing(error: GraphError) -> None:
+        if not (action.if_exists and error.code == codes.DATABASE_NOT_FOUND):
+            raise error
+
+    return await apply_change(context, sent, unless_missing)
+
+
+async def _change(context: Context, action: c.Action) -> Table | None:
+    change: Change
+    match action:
+        case c.StartDatabase(name) | c.StopDatabase(name):
+            online = isinstance(action, c.StartDatabase)
+            change = changes.AlterDatabase(name_of(context, name), online=online)
+        case c.DropDatabase(name, if_exists, with_aliases):
+            change = changes.DropDatabase(name_of(context, name), if_exists, with_aliases)
+        case c.RenameDatabase(name, new_name):
+            change = changes.RenameDatabase(name_of(context, name), name_of(context, new_name))
+        case c.CreateAlias(name, target):
+            names = name_of(context, name), name_of(context, target)
+            change = changes.CreateAlias(*names, if_taken(action))
+        case c.AlterAlias(name, target, if_exists):
+            change = changes.AlterAlias(name_of(context, name), name_of(context, target), if_exists)
+        case c.DropAlias(name, if_exists):
+            change = changes.DropAlias(name_of(context, name), if_exists)
+    return await apply_change(context, [request_for(change)])
+
+
+def _change_log_request(change: dict[str, Any], database: str = "") -> requests.Request:
+    packed = _PACKER.pack({**change, "branch": secrets.randbits(32)})
+    return requests.ChangeLog(change=packed, database=database)
+
+
+async def change_log(caller: Caller, change: dict[str, Any]) -> int:
+    """Send the leader a ``ChangeLog`` request (``commit/cdc.py``); return its log index."""
+    return (await caller.write(_change_log_request(change))).index
+
+
+async def _forward(
+    context: Context, action: c.BackupLog | c.RestoreDatabase | c.RestorePart
+) -> Table:
+    """Forward a command of backup or restore to the leader, with its parameters unchanged."""
+    kind = requests.BackupLog if isinstance(action, c.BackupLog) else requests.Restore
+    sent = context.step.statement
+    statement = requests.Statement(context.step.command.name, sent.parameters, sent.dialect)
+    reply = await context.caller.write(kind(statement=statement))
+    fields, rows = value_of(reply) if reply.body else (["result"], [["done"]])
+    return fields, rows
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.CreateDatabase: _create,
+    c.AlterDatabase: _alter,
+    c.StartDatabase: _change,
+    c.StopDatabase: _change,
+    c.DropDatabase: _change,
+    c.RenameDatabase: _change,
+    c.CreateAlias: _change,
+    c.AlterAlias: _change,
+    c.DropAlias: _change,
+    c.BackupLog: _forward,
+    c.RestoreDatabase: _forward,
+    c.RestorePart: _forward,
+}

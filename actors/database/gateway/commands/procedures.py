@@ -1,0 +1,240 @@
+"""Procedures that a gateway answers, because only a gateway knows what they need.
+
+``actors/database/statements/rules.py`` has a rule for each. A call that stands alone, with
+parameters or literals as its arguments, is made directly. Any other statement with such calls is
+run by an engine without a graph, whose procedures call back into the event loop.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
+
+from rayft.actors.database.auth.users import CLUSTER
+from rayft.actors.database.gateway.commands import connections
+from rayft.actors.database.gateway.commands.clients import call_actor, client_addresses
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.current_database import resolved
+from rayft.actors.database.gateway.commands.databases import change_log
+from rayft.actors.database.gateway.commands.progress import list_progress
+from rayft.actors.database.gateway.commands.tables import ENGINE_SECONDS_MAX, Table, run_engine
+from rayft.actors.database.gateway.commands.user_tables import own_user
+from rayft.actors.database.gateway.commands.users import catch_up
+from rayft.actors.database.gateway.session.databases import requested_name
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.statements.classification import ProcedureCalls
+from rayft.bolt import status as codes
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from rayft.graph.cypher.syntax import Literal, Parameter
+from rayft.graph.errors import GraphError
+from rayft.graph.gds.names import PROGRESS_COLUMNS
+
+if TYPE_CHECKING:
+    from rayft.graph.engine import Result
+
+__all__ = ["PROCEDURES", "call_procedures"]
+
+Rows: TypeAlias = list[list[Any]]
+
+_OF_DRIVERS: Final = ("dbms.routing.", "dbms.cluster.routing.", "rayft.handle.")
+_TYPES: Final[Mapping[str, Any]] = {
+    "boolean": bool,
+    "byte array": bytes | bytearray,
+    "list": list | tuple,
+    "map": dict,
+    "string": str,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _Procedure:
+    """A procedure that a gateway answers: its function and its signature.
+
+    ``inputs`` maps names to types. The last ``optional`` inputs may be left out, or be null.
+    """
+
+    run: Callable[..., Awaitable[Rows]]
+    inputs: Mapping[str, str]
+    outputs: tuple[str, ...]
+    optional: int = 0
+
+    async def call(self, context: Context, name: str, arguments: Sequence[Any]) -> Rows:
+        required = len(self.inputs) - self.optional
+        typed = (
+            isinstance(value, _TYPES[kind]) or (value is None and place >= required)
+            for place, (value, kind) in enumerate(
+                zip(arguments, self.inputs.values(), strict=False)
+            )
+        )
+        if not required <= len(arguments) <= len(self.inputs) or not all(typed):
+            wanted = ", ".join(f"{each} :: {kind.upper()}" for each, kind in self.inputs.items())
+            raise GraphError(
+                f"{name} takes ({wanted}). Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR
+            )
+        return await self.run(context, *arguments)
+
+
+async def call_procedures(context: Context, action: ProcedureCalls) -> Table:
+    await _check_execute(context, action)
+    (part, *other_parts), first = action.query.parts, action.calls[0]
+    plain = [each for each in first.arguments or () if isinstance(each, Literal | Parameter)]
+    alone = not other_parts and len(part.clauses) == 1 and first.yields is None
+    if not alone or tuple(plain) != first.arguments:
+        return await run_engine(partial(_run, context, action, asyncio.get_running_loop()))
+    procedure = PROCEDURES[first.name.lower()]
+    given = context.parameters
+    values = [each.value if isinstance(each, Literal) else given.get(each.name) for each in plain]
+    return list(procedure.outputs), await procedure.call(context, first.name, values)
+
+
+async def _check_execute(context: Context, action: ProcedureCalls) -> None:
+    """Have a server check the privilege EXECUTE PROCEDURE, except for what drivers call."""
+    client = context.caller.client
+    calls = [call.name for call in action.calls if not call.name.lower().startswith(_OF_DRIVERS)]
+    if calls and (client.login.number != CLUSTER or client.impersonated):
+        await context.caller.read(
+            requests.ShowMyself(
+                read_only=True, staleness_ms_max=requests.ANY_STALENESS, calls=calls
+            )
+        )
+
+
+def _run(
+    context: Context, action: ProcedureCalls, loop: asyncio.AbstractEventLoop, **given: Any
+) -> Result:
+    """Run a statement with gateway procedures in this thread, and the procedures in ``loop``."""
+    from rayft.graph.cypher.procedures.procedures import Procedure
+    from rayft.graph.engine import Engine, Transaction
+    from rayft.graph.storage.store import Root
+
+    def bridged(name: str) -> Procedure:
+        procedure = PROCEDURES[name.lower()]
+
+        def run(root: object, arguments: tuple[Any, ...]) -> list[tuple[Any, ...]]:
+            call = asyncio.run_coroutine_threadsafe(procedure.call(context, name, arguments), loop)
+            return [tuple(row) for row in call.result(ENGINE_SECONDS_MAX)]
+
+        inputs = tuple((each, "any") for each in procedure.inputs)
+        outputs = tuple((each, "any") for each in procedure.outputs)
+        return Procedure(name, inputs, outputs, run, defaults=(None,) * procedure.optional)
+
+    engine = Engine({call.name: bridged(call.name) for call in action.calls})
+    transaction = Transaction(engine, Root.empty(), None, read_only=True, **given)
+    return transaction.run(engine.prepare(context.step.command.text), context.parameters)
+
+
+async def _routing_table(context: Context, routing: Any, database: str | None = None) -> Rows:
+    """Return the routing table as a row, for drivers before Bolt 4.3, which lack ROUTE."""
+    name = await resolved(context, requested_name(database))
+    table = await context.caller.routing_table(name)
+    return [[table["ttl"], table["servers"]]]
+
+
+async def _current_user(context: Context) -> Rows:
+    user = await own_user(context)
+    flags = ["password_change_required"] if user["change_required"] else []
+    return [[user["name"], user["roles"], flags]]
+
+
+async def _get_metadata(context: Context) -> Rows:
+    packed = context.caller.client.metadata
+    return [[unpack(packed, 0, RESULTS)[0] if packed else {}]]
+
+
+async def _set_metadata(context: Context, data: dict[str, Any]) -> Rows:
+    context.caller.client.set_metadata(data)
+    return []
+
+
+# What ``memgraph_ha follow`` sends to a standby.
+
+
+async def _follow_begin(context: Context, source: str, replace: bool) -> Rows:
+    # The standby captures no changes until it has the copy, and with it the source's mode.
+    await change_log(context.caller, {"source": source, "replace": replace, "mode": "OFF"})
+    return []
+
+
+async def _follow_apply(context: Context, start: str, records: list[Any]) -> Rows:
+    await change_log(context.caller, {"from": start, "records": records})
+    return []
+
+
+async def _follow_end(context: Context) -> Rows:
+    await change_log(context.caller, {"source": ""})
+    return []
+
+
+# What the Python handle and the command line ask beyond Cypher.
+
+
+async def _access(context: Context) -> Rows:
+    return [list(context.caller.router.access)]
+
+
+async def _register(context: Context, name: str, registration: bytes) -> Rows:
+    reply = await context.caller.write(
+        requests.Register(name=name, registration=bytes(registration))
+    )
+    await catch_up(context.caller, reply.index)
+    return [[reply.index]]
+
+
+async def _client_counts(context: Context) -> Rows:
+    """The number of clients of each server whose gateways answer."""
+    gateways = list(context.caller.view.gateway_processes.values())
+    answers = await asyncio.gather(*(client_addresses(context.caller, each) for each in gateways))
+    counts: Counter[int] = Counter()
+    for gateway, addresses in zip(gateways, answers, strict=True):
+        if addresses is not None:
+            counts[gateway.server_id] += len(addresses)
+    return [list(pair) for pair in sorted(counts.items())]
+
+
+async def _statuses(context: Context) -> Rows:
+    servers = context.caller.view.introductions()
+    answers = await asyncio.gather(*(call_actor(server, "status") for server in servers))
+    statuses = sorted(filter(None, answers), key=lambda status: int(status["server_id"]))
+    return [[repr(status)] for status in statuses]
+
+
+_ROUTING: Final = _Procedure(
+    _routing_table, {"context": "map", "database": "string"}, ("ttl", "servers"), optional=1
+)
+_CONNECTION: Final = (
+    "connectionId",
+    "connectTime",
+    "connector",
+    "username",
+    "userAgent",
+    "serverAddress",
+    "clientAddress",
+)
+_KILLED: Final = ("connectionId", "username", "message")
+PROCEDURES: Final[Mapping[str, _Procedure]] = {
+    "dbms.listconnections": _Procedure(connections.list_connections, {}, _CONNECTION),
+    "dbms.killconnection": _Procedure(connections.kill_connection, {"id": "string"}, _KILLED),
+    "dbms.killconnections": _Procedure(connections.kill_connections, {"ids": "list"}, _KILLED),
+    "dbms.routing.getroutingtable": _ROUTING,
+    "dbms.cluster.routing.getroutingtable": _ROUTING,
+    "dbms.showcurrentuser": _Procedure(_current_user, {}, ("username", "roles", "flags")),
+    "gds.listprogress": _Procedure(
+        list_progress, {"jobId": "string", "showCompleted": "boolean"}, PROGRESS_COLUMNS, optional=2
+    ),
+    "tx.getmetadata": _Procedure(_get_metadata, {}, ("metadata",)),
+    "tx.setmetadata": _Procedure(_set_metadata, {"data": "map"}, ()),
+    "rayft.follow.begin": _Procedure(_follow_begin, {"source": "string", "replace": "boolean"}, ()),
+    "rayft.follow.apply": _Procedure(_follow_apply, {"from": "string", "records": "list"}, ()),
+    "rayft.follow.end": _Procedure(_follow_end, {}, ()),
+    "rayft.handle.access": _Procedure(_access, {}, ("address", "secret", "certificate")),
+    "rayft.handle.clients": _Procedure(_client_counts, {}, ("server", "clients")),
+    "rayft.handle.servers": _Procedure(_statuses, {}, ("status",)),
+    "rayft.handle.register": _Procedure(
+        _register, {"name": "string", "registration": "byte array"}, ("index",)
+    ),
+}

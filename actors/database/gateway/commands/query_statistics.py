@@ -1,0 +1,35 @@
+"""SHOW QUERY STATISTICS and RESET QUERY STATISTICS, for the whole cluster.
+
+All servers are asked at once. SHOW leaves out a server that is silent for a second, or whose
+release keeps no totals.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final
+
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.servers import ask_all
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.statements.query_totals import COLUMNS, summed_rows
+from rayft.graph.cypher.syntax import commands as c
+
+__all__ = ["FUNCTIONS"]
+
+
+async def _show(context: Context, action: c.ShowQueryStatistics) -> Table:
+    answers = await ask_all(context.caller, requests.QueryStatistics)
+    return list(COLUMNS), await asyncio.to_thread(summed_rows, filter(None, answers.values()))
+
+
+async def _reset(context: Context, action: c.ResetQueryStatistics) -> Table:
+    answers = await ask_all(context.caller, requests.QueryStatistics, reset=True)
+    return ["server", "reset"], [[server, answer is not None] for server, answer in answers.items()]
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.ShowQueryStatistics: _show,
+    c.ResetQueryStatistics: _reset,
+}

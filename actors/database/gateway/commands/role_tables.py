@@ -1,0 +1,207 @@
+"""Commands that show roles and privileges, as rows or as the commands that would make them."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+from rayft.actors.database.auth.roles import (
+    BUILT_IN,
+    EVERY_DATABASE,
+    FIRST_ROLES,
+    HOME_DATABASE,
+    PUBLIC,
+    Privilege,
+    decode_privileges,
+)
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.gateway.commands.user_tables import Users, yields_all
+from rayft.actors.database.rpc import requests
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.cypher.syntax.privileges import DEFINITIONS, PrivilegeAction, Qualifier, Scope
+
+__all__ = ["FUNCTIONS"]
+
+_COLUMNS: Final = ["access", "action", "resource", "graph", "segment", "role", "immutable"]
+_EXECUTED: Final = {
+    PrivilegeAction.EXECUTE_PROCEDURE: "PROCEDURE",
+    PrivilegeAction.EXECUTE_FUNCTION: "FUNCTION",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _Listing:
+    """A server's answer about roles (``user_registry.shown_users``)."""
+
+    users: Users
+    roles: Mapping[str, str]  # the privileges of each, encoded
+    databases: Mapping[str, str]  # names by numbers
+
+
+@dataclass(frozen=True, slots=True)
+class _Held:
+    """A privilege with the name of its database, and who has it."""
+
+    privilege: Privilege
+    graph: str
+    role: str | None  # None for a user's own privilege
+    user: str | None = None
+
+
+async def _fetch(context: Context, request: requests.StateRequest) -> _Listing:
+    found = await context.caller.read(request)
+    if isinstance(found, list):  # from a server of an earlier release, which has no other roles
+        return _Listing(found, {name: role.encoded for name, role in FIRST_ROLES.items()}, {})
+    return _Listing(found["users"], found["roles"], found["databases"])
+
+
+async def _roles(context: Context, action: c.ShowRoles) -> Table:
+    wanted = "members" if action.with_users or action.populated else "roles"
+    request = requests.ShowUsers(read_only=context.step.read_only, wanted=wanted)
+    listing = await _fetch(context, request)
+    members: dict[str, list[str]] = {role: [] for role in sorted(listing.roles)}
+    for user in listing.users:
+        for role in (PUBLIC, *user["roles"]):
+            members.setdefault(role, []).append(user["name"])
+    if action.populated:
+        members = {role: names for role, names in members.items() if names}
+    if action.as_commands:
+        return ["command"], [[text] for text in _role_commands(members, action.with_users)]
+    if action.with_users:
+        fields = ["role", "member"]
+        rows: list[list[Any]] = [
+            [role, name] for role, names in members.items() for name in (*names,) or (None,)
+        ]
+    else:
+        fields, rows = ["role"], [[role] for role in members]
+    if yields_all(context):
+        return [*fields, "immutable"], [[*row, row[0] in BUILT_IN] for row in rows]
+    return fields, rows
+
+
+def _role_commands(members: Mapping[str, list[str]], with_users: bool) -> Iterator[str]:
+    for role, names in members.items():
+        if role not in FIRST_ROLES:
+            yield f"CREATE ROLE {quoted_name(role)}"
+        shown = role if role in BUILT_IN else quoted_name(role)
+        for name in names if with_users and role != PUBLIC else ():
+            yield f"GRANT ROLE {shown} TO {quoted_name(name)}"
+
+
+async def _privileges(context: Context, action: c.ShowPrivileges) -> Table:
+    users, roles = list(map(context.string, action.users)), list(map(context.string, action.roles))
+    client = context.caller.client
+    if set(users) == {client.impersonated or client.login.name}:
+        return await _own_privileges(context, c.ShowOwnPrivileges(action.commands))
+    request = requests.ShowUsers(
+        read_only=context.step.read_only, wanted="privileges", users=users, roles=roles
+    )
+    listing = await _fetch(context, request)
+    held = _of_users(listing, users) if users else _of_roles(listing, roles)
+    return await _table(context, held, action.commands, of_users=bool(users))
+
+
+async def _own_privileges(context: Context, action: c.ShowOwnPrivileges) -> Table:
+    listing = await _fetch(context, requests.ShowMyself(read_only=True, with_privileges=True))
+    return await _table(context, _of_users(listing, []), action.commands, of_users=True)
+
+
+def _of_roles(listing: _Listing, names: list[str]) -> Iterator[_Held]:
+    """The privileges of the named roles; without names, those of all roles, and users' own."""
+    for role in sorted(set(names) & listing.roles.keys() if names else listing.roles):
+        yield from _decoded(listing, listing.roles[role], role, None)
+    for user in () if names else listing.users:
+        yield from _decoded(listing, user.get("privileges", "[]"), None, user["name"])
+
+
+def _of_users(listing: _Listing, names: list[str]) -> Iterator[_Held]:
+    for user in listing.users:
+        if not names or user["name"] in names:
+            for role in (PUBLIC, *user["roles"]):
+                yield from _decoded(listing, listing.roles.get(role, "[]"), role, user["name"])
+            yield from _decoded(listing, user.get("privileges", "[]"), None, user["name"])
+
+
+def _decoded(listing: _Listing, text: str, role: str | None, user: str | None) -> Iterator[_Held]:
+    """Yield encoded privileges, except those on databases that were dropped."""
+    places = {EVERY_DATABASE: "*", HOME_DATABASE: "HOME"}
+    for privilege in decode_privileges(text):
+        graph = places.get(privilege.database) or listing.databases.get(str(privilege.database))
+        if graph is not None:
+            yield _Held(privilege, graph, role, user)
+
+
+async def _table(context: Context, held: Iterator[_Held], form: str, *, of_users: bool) -> Table:
+    """Make the rows in a thread, since there may be a hundred thousand."""
+    if not form:
+        fields = [*_COLUMNS, "user"] if of_users else _COLUMNS
+        return fields, await asyncio.to_thread(lambda: [_row(one)[: len(fields)] for one in held])
+    fields = ["command", "immutable"] if yields_all(context) else ["command"]
+
+    def rows() -> list[list[Any]]:
+        found = {_command(one, form == "REVOKE", of_users): one.role in BUILT_IN for one in held}
+        return [[*row][: len(fields)] for row in sorted(found.items())]
+
+    return fields, await asyncio.to_thread(rows)
+
+
+def _row(held: _Held) -> list[Any]:
+    privilege = held.privilege
+    definition, name = DEFINITIONS[privilege.action], privilege.name or "*"
+    resource = {Scope.GRAPH: "graph", Scope.DATA: "all_data"}.get(definition.scope, "database")
+    segment = f"{privilege.element}({name})" if privilege.element else "database"
+    match definition.qualifier:
+        case Qualifier.KEYS:
+            resource = f"property({privilege.key})" if privilege.key else "all_properties"
+        case Qualifier.LABELS:
+            resource, segment = f"label({name})" if privilege.name else "all_labels", "NODE(*)"
+        case Qualifier.USERS:
+            segment = f"USER({name})"
+        case Qualifier.PATTERNS:
+            segment = f"{_EXECUTED[privilege.action]}({name})"
+    return [
+        "DENIED" if privilege.denied else "GRANTED",
+        "execute" if privilege.action in _EXECUTED else privilege.action.value,
+        resource,
+        held.graph,
+        segment,
+        held.role,
+        held.role in BUILT_IN,
+        held.user,
+    ]
+
+
+def _command(held: _Held, revokes: bool, of_users: bool) -> str:
+    """The command that gives a privilege, or takes it. For users, the role is ``$role``."""
+    privilege = held.privilege
+    verb = "DENY" if privilege.denied else "GRANT"
+    begin, preposition = (f"REVOKE {verb}", "FROM") if revokes else (verb, "TO")
+    database = "*" if privilege.database == EVERY_DATABASE else quoted_name(held.graph)
+    if held.role is None:
+        return f"{begin} DATABASE {database} {preposition} USER {quoted_name(held.user or '')}"
+    definition = DEFINITIONS[privilege.action]
+    name, key = (quoted_name(each) if each else "*" for each in (privilege.name, privilege.key))
+    words, place = definition.words, definition.scope.value
+    if definition.scope in (Scope.DATABASE, Scope.GRAPH):
+        place = f"HOME {place}" if privilege.database == HOME_DATABASE else f"{place} {database}"
+    if definition.qualifier in (Qualifier.KEYS, Qualifier.ELEMENTS):
+        place += f" {privilege.element} {name}"
+    words += {
+        Qualifier.KEYS: f" {{{key}}}",
+        Qualifier.LABELS: f" {name}",
+        Qualifier.USERS: f" ({name})",
+        Qualifier.PATTERNS: f" {name}",
+    }.get(definition.qualifier, "")
+    role = "$role" if of_users else quoted_name(held.role)
+    return f"{begin} {words} ON {place} {preposition} {role}"
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.ShowRoles: _roles,
+    c.ShowPrivileges: _privileges,
+    c.ShowOwnPrivileges: _own_privileges,
+}

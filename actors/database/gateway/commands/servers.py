@@ -1,0 +1,115 @@
+"""Commands about servers: membership, leadership, and each server's own status."""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final, get_args
+
+from rayft.actors.base import limits
+from rayft.actors.base.errors import OLDER, NotDone, OutcomeUnknown
+from rayft.actors.base.formats import installed_version
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.statements.administration import checked
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
+
+__all__ = ["FUNCTIONS", "administer", "ask_all"]
+
+
+async def ask_all(
+    caller: Caller,
+    request: type[requests.Request],
+    seconds: float = limits.INFORMATION_SECONDS_MAX,
+    **fields: Any,
+) -> dict[int, Any]:
+    """Send a request to all servers, and return each answer; None if silent or too old.
+
+    Raises ``GraphError`` if the client may not ask.
+    """
+
+    async def ask(server: int) -> Any:
+        try:
+            return await caller.ask(server, request(**fields), seconds)
+        except (ServerLost, TimeoutError):
+            return None
+        except GraphError as error:
+            if error.code != codes.DATABASE_UNAVAILABLE:
+                raise
+            return None
+
+    servers = sorted(caller.view.servers)
+    return dict(zip(servers, await asyncio.gather(*map(ask, servers)), strict=True))
+
+
+async def administer(caller: Caller, action: c.ServerAction) -> Table:
+    """Have the leader show or change the servers. Raises what ``Caller.administer`` raises."""
+    request = requests.Administer(query=str(checked(action)))
+    try:
+        fields, rows = await caller.administer(request, changes=action != c.ShowServers())
+    except GraphError as error:
+        if error.code == codes.STATEMENT_SYNTAX_ERROR:  # the leader is older than the command
+            raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE) from None
+        raise
+    return fields, rows
+
+
+async def _restart(context: Context, action: c.RestartServer) -> Table:
+    checked(action)
+    try:
+        fields, rows = await context.caller.ask(action.server_id, requests.Restart())
+    except ServerLost:
+        raise GraphError(
+            f"Server {action.server_id} is not running, so it cannot be restarted. SHOW SERVERS "
+            "shows the running servers. If the server has died, its command starts it again by "
+            "itself. Nothing was done.",
+            code=codes.DATABASE_UNAVAILABLE,
+        ) from None
+    except TimeoutError:
+        raise OutcomeUnknown(
+            f"Server {action.server_id} does not answer. It may be restarting."
+        ) from None
+    return fields, rows
+
+
+async def _raft_info(context: Context, action: c.ShowRaftInfo) -> Table:
+    home = context.caller.view.home
+    try:
+        row = await context.caller.ask(home, requests.RaftInfo())
+    except (ServerLost, TimeoutError):
+        raise NotDone(
+            f"Server {home}, to which this gateway belongs, does not answer. It may be "
+            "restarting. Try again, or use the address of another server."
+        ) from None
+    return ["is_leader", "term_id"], [row]
+
+
+async def _storage_info(context: Context, action: c.ShowStorageInfo) -> Table:
+    answers = await ask_all(context.caller, requests.StorageInfo)
+    return ["server id", "item", "value"], [row for rows in answers.values() for row in rows or ()]
+
+
+async def _free_memory(context: Context, action: c.FreeMemory) -> Table:
+    """Execute FREE MEMORY on all servers but those that are down or too old to know it."""
+    await ask_all(context.caller, requests.FreeMemory, limits.ADMINISTRATION_SECONDS_MAX)
+    return [], []
+
+
+async def _version(context: Context, action: c.ShowVersion) -> Table:
+    return ["version"], [[installed_version()]]
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    **dict.fromkeys(
+        get_args(c.ServerAction), lambda context, action: administer(context.caller, action)
+    ),
+    c.RestartServer: _restart,
+    c.ShowRaftInfo: _raft_info,
+    c.ShowStorageInfo: _storage_info,
+    c.FreeMemory: _free_memory,
+    c.ShowVersion: _version,
+}

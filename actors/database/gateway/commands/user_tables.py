@@ -1,0 +1,108 @@
+"""Commands that show users."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Final, TypeAlias
+
+from rayft.actors.base.errors import OLDER
+from rayft.actors.database.auth.users import CLUSTER
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.rpc import requests
+from rayft.bolt import status as codes
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
+
+__all__ = ["FUNCTIONS", "Users", "own_name_unless_administrator", "own_user", "yields_all"]
+
+Users: TypeAlias = Sequence[Mapping[str, Any]]
+
+_USER_COLUMNS: Final = ["user", "roles", "passwordChangeRequired", "suspended", "home"]
+# Where authentication is off, the client is a user without a name, as in Neo4j.
+_NAMELESS: Final = {"name": "", "roles": [], "change_required": False, "suspended": False}
+
+
+async def own_user(context: Context) -> Mapping[str, Any]:
+    """Fetch the record of the client's user from any server."""
+    users: Users = await context.caller.read(requests.ShowMyself(read_only=True))
+    return users[0] if users else _NAMELESS
+
+
+async def own_name_unless_administrator(context: Context) -> str | None:
+    """The client's user name, to which it is restricted; None for an administrator."""
+    client = context.caller.client
+    if client.login.number == CLUSTER and not client.impersonated:
+        return None
+    user = await own_user(context)
+    administers = user.get("administers", "admin" in user["roles"])  # older servers do not say
+    return None if administers else client.impersonated or client.login.name
+
+
+def yields_all(context: Context) -> bool:
+    """Whether a command has YIELD, and so gets the columns that are not shown by default."""
+    selection = context.step.command.selection
+    return selection is not None and bool(selection.yields or selection.all_columns)
+
+
+async def _all_users(context: Context, *, with_hashes: bool = False) -> Users:
+    request = requests.ShowUsers(read_only=context.step.read_only, with_hashes=with_hashes)
+    users: Users = await context.caller.read(request)
+    return users
+
+
+def _user_rows(users: Users) -> Table:
+    rows = [
+        [u["name"], u["roles"], u["change_required"], u["suspended"], u.get("home") or None]
+        for u in users
+    ]
+    return _USER_COLUMNS, rows
+
+
+def _with_auth(users: Users, table: Table) -> Table:
+    """Add the columns of SHOW USERS WITH AUTH. Every user logs in with a password."""
+    fields, rows = table
+    ways = [["native", {"password": "***", "changeRequired": u["change_required"]}] for u in users]
+    return [*fields, "provider", "auth"], [row + way for row, way in zip(rows, ways, strict=True)]
+
+
+async def _users(context: Context, action: c.ShowUsers) -> Table:
+    users = await _all_users(context)
+    return _with_auth(users, _user_rows(users)) if action.with_auth else _user_rows(users)
+
+
+async def _user_commands(context: Context, action: c.ShowUserCommands) -> Table:
+    """Statements that create the same users in another cluster."""
+    users = await _all_users(context, with_hashes=True)
+    if not all("password" in user for user in users):
+        raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
+    width = 3 if yields_all(context) else 1
+    rows = []
+    for user in users:
+        command = (
+            f"CREATE USER {quoted_name(user['name'])} SET ENCRYPTED PASSWORD '{user['password']}'"
+            f" CHANGE {'' if user['change_required'] else 'NOT '}REQUIRED"
+            f"{' SET STATUS SUSPENDED' if user['suspended'] else ''}"
+        )
+        if user.get("home"):
+            command += f" SET HOME DATABASE {quoted_name(user['home'])}"
+        rows.append([command, user["name"], user["roles"]][:width])
+    table = ["command", "user", "roles"][:width], rows
+    return _with_auth(users, table) if action.with_auth else table
+
+
+async def _current_user(context: Context, action: c.ShowCurrentUser) -> Table:
+    return _user_rows([await own_user(context)])
+
+
+async def _own_roles(context: Context, action: c.ShowOwnRoles) -> Table:
+    return ["role"], [[role] for role in (await own_user(context))["roles"]]
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.ShowUsers: _users,
+    c.ShowUserCommands: _user_commands,
+    c.ShowCurrentUser: _current_user,
+    c.ShowOwnRoles: _own_roles,
+}

@@ -1,0 +1,222 @@
+"""Commands that change users, roles and privileges.
+
+Passwords are hashed here, so no server ever sees one. When a command returns, every server that is
+up knows of the change, so a client may log on anywhere at once.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import replace
+from typing import Any, Final
+
+from rayft.actors.base import formats
+from rayft.actors.base.errors import OLDER, NotDone, OutcomeUnknown
+from rayft.actors.database.auth import role_changes
+from rayft.actors.database.auth import user_changes as changes
+from rayft.actors.database.auth.password_worker import hash_aside, matches_aside
+from rayft.actors.database.auth.passwords import PASSWORD_BYTES_MAX, is_allowed, is_own_hash
+from rayft.actors.database.auth.role_changes import refused
+from rayft.actors.database.auth.user_changes import Change, change_record, is_new_in_format_4
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.commands.context import Context
+from rayft.actors.database.gateway.commands.servers import ask_all
+from rayft.actors.database.gateway.commands.tables import Table
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replies import Reply
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.errors import GraphError
+
+__all__ = ["FUNCTIONS", "catch_up"]
+
+_PACKER = Packer()
+
+
+async def _change_users(context: Context, action: c.Action) -> Table | None:
+    return await _apply(context, await _change(context, action))
+
+
+async def _apply(context: Context, change: Change) -> Table | None:
+    """Make a change, now or at COMMIT. Returns a table without rows if it has no effect."""
+    has_effect = context.step.held is None or await _would_have_effect(context.caller, change)
+
+    async def send() -> int:
+        nonlocal has_effect
+        reply = await _send(context.caller, change)
+        has_effect = not reply.body
+        return reply.index
+
+    await context.apply(send)
+    return None if has_effect else ([], [])
+
+
+async def _would_have_effect(caller: Caller, change: Change) -> bool:
+    """Ask the leader for a dry run, since a statement's summary is sent before its COMMIT."""
+    leader = caller.view.serving_leader
+    is_known = leader and caller.view.has_format(leader, formats.IDENTITIES)
+    if not is_known or isinstance(change, changes.OwnPassword):
+        return True
+    packed = _PACKER.pack(change_record(change) | {"dry_run": True})
+    try:
+        return not (await caller.write(requests.ChangeUsers(change=packed))).body
+    except (GraphError, NotDone, OutcomeUnknown):
+        return True  # COMMIT reports what is wrong
+
+
+async def _change(context: Context, action: c.Action) -> Change:
+    """Turn a command into a change of users, with parameters resolved and passwords hashed."""
+    string = context.string
+    match action:
+        case c.CreateUser(name, settings, replaces, if_not_exists):
+            return changes.CreateUser(
+                string(name),
+                await _hash_of(context, settings) or "",
+                change_required=settings.change_required is not False,
+                suspended=bool(settings.suspended),
+                replaces=replaces,
+                if_absent=if_not_exists,
+                home=_home_of(context, settings),
+            )
+        case c.AlterUser(name, settings, if_exists):
+            return changes.AlterUser(
+                string(name),
+                await _hash_of(context, settings),
+                change_required=settings.change_required,
+                suspended=settings.suspended,
+                if_there=if_exists,
+                home=_home_of(context, settings),
+            )
+        case c.ChangeOwnPassword(old, new):
+            await _check_old(context.caller, string(old), string(new))
+            return changes.OwnPassword(await _hash(string(new)))
+        case c.RenameUser(name, new_name, if_exists):
+            return changes.RenameUser(string(name), string(new_name), if_exists)
+        case c.DropUser(name, if_exists):
+            return changes.DropUser(string(name), if_exists)
+    assert isinstance(action, c.GrantRoles | c.RevokeRoles)
+    kind = changes.GrantRoles if isinstance(action, c.GrantRoles) else changes.RevokeRoles
+    return kind(tuple(map(string, action.roles)), tuple(map(string, action.users)))
+
+
+async def _change_roles(context: Context, action: c.Action) -> Table | None:
+    return await _apply(context, _role_change(context, action))
+
+
+def _role_change(context: Context, action: c.Action) -> Change:
+    """Turn a command into a change of roles, with parameters resolved."""
+    string = context.string
+    match action:
+        case c.CreateRole(name, original, replaces, if_not_exists):
+            copied = None if original is None else string(original)
+            return role_changes.CreateRole(string(name), copied, replaces, if_not_exists)
+        case c.RenameRole(name, new_name, if_exists):
+            return role_changes.RenameRole(string(name), string(new_name), if_exists)
+        case c.DropRole(name, if_exists):
+            return role_changes.DropRole(string(name), if_exists)
+    assert isinstance(action, c.ChangePrivileges)
+    return role_changes.ChangePrivileges(
+        action.verb,
+        action.action.value,
+        tuple(map(string, action.grantees)),
+        databases=tuple(map(string, action.databases)),
+        home=action.home,
+        elements=action.elements,
+        names=tuple(map(string, action.names)),
+        keys=action.keys,
+        to_roles=action.to_roles,
+        to_users=action.to_users,
+    )
+
+
+def _home_of(context: Context, settings: c.UserSettings) -> str | None:
+    return None if settings.home is None else context.string(settings.home)
+
+
+async def _hash_of(context: Context, settings: c.UserSettings) -> str | None:
+    if settings.password is None:
+        return None
+    password = context.string(settings.password)
+    if not settings.encrypted:
+        return await _hash(password)
+    if not is_own_hash(password):
+        raise refused(
+            "An encrypted password must be one that SHOW USERS AS COMMANDS of Rayft gave. "
+            "Those of Neo4j cannot be used: set a new password"
+        )
+    return password
+
+
+async def _hash(password: str) -> str:
+    if not is_allowed(password):
+        raise refused(f"A password has 1 to {PASSWORD_BYTES_MAX} bytes")
+    return await hash_aside(password)
+
+
+async def _check_old(caller: Caller, old: str, new: str) -> None:
+    """Raise ``GraphError`` unless ``old`` is the client's password, and ``new`` another one."""
+    login = caller.client.login
+    if not login.name:
+        raise refused("No user is logged on, so there is no password to change")
+    if login.token_user is not None:
+        raise refused("A user who has logged on with a token has no password here")
+    found = await caller.read(requests.Identify(name=login.name))
+    kept = found["password"] if found["login"] == login.number else None
+    if kept is None or not await matches_aside(old[:PASSWORD_BYTES_MAX], kept):
+        raise refused("The old password is wrong")
+    if old == new:
+        raise refused("The new password must differ from the old one")
+
+
+async def _send(caller: Caller, change: Change) -> Reply:
+    """Have the leader change users. Its reply has a body if nothing has changed."""
+    leader = caller.view.serving_leader
+    if is_new_in_format_4(change) and leader and not caller.view.has_format(leader, formats.ROLES):
+        raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
+    own = isinstance(change, changes.OwnPassword)
+    kind = requests.ChangeOwnPassword if own else requests.ChangeUsers
+    reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))
+    login = caller.client.login
+    if login.token_user is None and (own or _sets_password_of(change, login.name)):
+        # The connection goes on with the new password, whose login is the index of its entry.
+        caller.client.login = replace(login, number=reply.index)
+    await catch_up(caller, reply.index)
+    return reply
+
+
+def _sets_password_of(change: Change, name: str) -> bool:
+    """Whether a change that succeeds has surely given the existing user ``name`` a new password.
+
+    The reply to a change without effect has the index of some other entry, which may be the login
+    of another user.
+    """
+    if isinstance(change, changes.CreateUser):
+        return change.name == name and change.replaces
+    if isinstance(change, changes.AlterUser):
+        return change.name == name != "" and change.password is not None
+    return False
+
+
+async def catch_up(caller: Caller, index: int) -> None:
+    """Wait a moment for all servers to apply the log up to ``index``.
+
+    A server that is late applies it before it serves a read that is as new.
+    """
+    with suppress(GraphError):  # the gateway asks, since its client's login may have ended
+        await ask_all(Caller(caller.router), requests.ShowMyself, read_only=True, bookmark=index)
+
+
+FUNCTIONS: Final[dict[type, Any]] = {
+    c.CreateUser: _change_users,
+    c.AlterUser: _change_users,
+    c.ChangeOwnPassword: _change_users,
+    c.RenameUser: _change_users,
+    c.DropUser: _change_users,
+    c.GrantRoles: _change_users,
+    c.RevokeRoles: _change_users,
+    c.CreateRole: _change_roles,
+    c.RenameRole: _change_roles,
+    c.DropRole: _change_roles,
+    c.ChangePrivileges: _change_roles,
+}

@@ -1,0 +1,190 @@
+"""Admission control: limits the connections of a gateway, before and after their login.
+
+A *stranger* has not logged in yet. Anybody can open thousands of such connections, so their number
+is limited. At the limit a new one is accepted, and the oldest one of the address that has most is
+closed. A real client logs in within milliseconds and is not affected; a flood only displaces its
+own connections.
+
+A *client* has logged in, and is never closed to make room. When the limit on clients is reached, in
+all or for one address, the login is refused with a reason. The limit is checked before the
+credentials are, and the client is counted afterwards.
+
+IPv6 addresses are counted by their first 64 bits, since one host can use all of such a network.
+
+Each connection takes a file descriptor. A process may raise its own limit up to the hard limit,
+which the operator sets; Linux starts programs with 1,024 and a hard limit far above.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import sys
+from collections import Counter
+from collections.abc import Callable
+
+from rayft.actors.base import limits
+
+__all__ = [
+    "Admission",
+    "Visitor",
+    "address_key",
+    "descriptors_for",
+    "descriptors_needed",
+    "hard_limit",
+]
+
+
+class Visitor:
+    """The admission record of one client connection, until its socket is closed."""
+
+    __slots__ = ("_admission", "abort", "address", "authenticated", "since")
+
+    def __init__(
+        self, admission: Admission, address: str, since: float, abort: Callable[[], None]
+    ) -> None:
+        self._admission = admission
+        self.address = address  # without the port, as it is counted
+        self.since = since
+        self.abort = abort  # ends the connection at once
+        self.authenticated = False
+
+    def refusal(self) -> str:
+        """The reason why this connection may not log in; empty if it may."""
+        return "" if self.authenticated else self._admission.refusal(self.address)
+
+    def mark_logged_in(self) -> None:
+        """Count this connection as a client, now that it has logged in."""
+        if not self.authenticated:
+            self._admission.mark_logged_in(self)
+
+    def leave(self) -> None:
+        """Release this connection's slot. It may be called more than once."""
+        self._admission.leave(self)
+
+
+class Admission:
+    """Counts and limits the connections of one gateway. It belongs to one event loop."""
+
+    def __init__(
+        self, *, strangers_max: int, clients_max: int, clients_per_address_max: int
+    ) -> None:
+        self._strangers_max = strangers_max
+        self._clients_max = clients_max
+        self._clients_per_address_max = clients_per_address_max
+        # By address, in order of arrival.
+        self._strangers: dict[str, dict[Visitor, None]] = {}
+        self._strangers_count = 0
+        self._clients: set[Visitor] = set()
+        self._clients_of: Counter[str] = Counter()
+        self.evicted = 0  # strangers that were closed to make room
+
+    def arrive(self, host: str, since: float, abort: Callable[[], None]) -> Visitor:
+        """Register a connection from ``host``. At the limit, an older stranger is closed for it."""
+        if self._strangers_count >= self._strangers_max:
+            from_address = max(self._strangers.values(), key=len)
+            oldest = next(iter(from_address))
+            self.evicted += 1
+            self.leave(oldest)
+            oldest.abort()
+        visitor = Visitor(self, address_key(host), since, abort)
+        self._strangers.setdefault(visitor.address, {})[visitor] = None
+        self._strangers_count += 1
+        return visitor
+
+    def refusal(self, address: str) -> str:
+        """The reason why no further client may log in from ``address``; empty if one may."""
+        if len(self._clients) >= self._clients_max:
+            return f"{self._clients_max} clients are connected to this gateway already"
+        if self._clients_of[address] >= self._clients_per_address_max:
+            return f"{self._clients_per_address_max} clients of {address} are connected already"
+        return ""
+
+    def mark_logged_in(self, visitor: Visitor) -> None:
+        """Move a connection that has logged in from the strangers to the clients."""
+        if self._forget_stranger(visitor):
+            visitor.authenticated = True
+            self._clients.add(visitor)
+            self._clients_of[visitor.address] += 1
+
+    def leave(self, visitor: Visitor) -> None:
+        """Forget a connection that has closed."""
+        if visitor in self._clients:
+            self._clients.remove(visitor)
+            self._clients_of[visitor.address] -= 1
+            if not self._clients_of[visitor.address]:
+                del self._clients_of[visitor.address]
+        else:
+            self._forget_stranger(visitor)
+
+    def late(self, before: float) -> list[Visitor]:
+        """The connections that arrived before the time ``before`` and have not logged in."""
+        found = []
+        for from_address in self._strangers.values():
+            for visitor in from_address:
+                if visitor.since >= before:
+                    break
+                found.append(visitor)
+        return found
+
+    def counts(self) -> tuple[int, int]:
+        """The number of connections that have not logged in, and of those that have."""
+        return self._strangers_count, len(self._clients)
+
+    def _forget_stranger(self, visitor: Visitor) -> bool:
+        from_address = self._strangers.get(visitor.address, {})
+        if visitor not in from_address:
+            return False
+        del from_address[visitor]
+        self._strangers_count -= 1
+        if not from_address:
+            del self._strangers[visitor.address]
+        return True
+
+
+def address_key(host: str) -> str:
+    """The key under which connections are counted: an IPv4 address, or an IPv6 network."""
+    try:
+        address = ipaddress.ip_address(host.partition("%")[0])
+    except ValueError:  # a socket without a peer address
+        return host
+    if isinstance(address, ipaddress.IPv4Address):
+        return host
+    if address.ipv4_mapped is not None:
+        return str(address.ipv4_mapped)
+    return str(ipaddress.ip_network((address, 64), strict=False))
+
+
+# How many connections the limit of open files allows.
+
+
+def descriptors_needed(clients_max: int) -> int:
+    """The number of file descriptors that a gateway needs for ``clients_max`` clients."""
+    return clients_max + limits.STRANGERS_MAX + limits.OTHER_DESCRIPTORS
+
+
+def hard_limit() -> int:
+    """The hard limit on open files for this process and its children."""
+    if sys.platform == "win32":
+        return sys.maxsize
+    import resource
+
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    return sys.maxsize if hard == resource.RLIM_INFINITY else hard
+
+
+def descriptors_for(clients_max: int) -> tuple[int, int]:
+    """Raise the limit on open files, and return how many (strangers, clients) it allows."""
+    needed = descriptors_needed(clients_max)
+    allowed = min(needed, hard_limit())
+    if sys.platform != "win32":
+        import resource
+
+        soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+        if soft != resource.RLIM_INFINITY and soft < allowed:
+            resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard))
+    if allowed == needed:
+        return limits.STRANGERS_MAX, clients_max
+    # Too few for all: half of what Ray and the logs leave (a quarter of it at least) for strangers.
+    left = max(allowed - limits.OTHER_DESCRIPTORS, allowed // 4, 2)
+    strangers = min(limits.STRANGERS_MAX, left // 2)
+    return strangers, min(clients_max, left - strangers)

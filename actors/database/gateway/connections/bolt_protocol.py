@@ -1,0 +1,238 @@
+"""Runs a ``Session`` on an asyncio transport: feeds it events, and does what it asks for.
+
+The transport is a socket, a WebSocket, or the Query API's client in the same process. A request to
+a server leaves while the client's bytes are received, and the result is written while the server's
+reply is read. Only logins and commands run in a task.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import Any, cast
+
+from rayft.actors.base import limits
+from rayft.actors.base.addresses import join_host_port
+from rayft.actors.base.errors import Overloaded
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.client import Client, Login
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.steps import Ask, Pause, Step
+from rayft.actors.database.gateway.commands.execution import execute
+from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.gateway.session.events import (
+    Answered,
+    Apply,
+    Drain,
+    Execute,
+    LogOn,
+    Ready,
+)
+from rayft.actors.database.gateway.session.session import Session
+
+__all__ = ["BoltProtocol", "Services"]
+
+
+_ROUTED = (Ask, Pause)
+
+
+@dataclass(frozen=True, slots=True)
+class Services:
+    """The parts of a gateway that all its connections use."""
+
+    router: Router
+    authenticator: Authenticator
+    # Called with the name of each request's message, its outcome, and the seconds that it took.
+    measure: Callable[[str, str, float], None] = lambda *_: None
+    audit: AuditLog | None = None
+
+
+class BoltProtocol(asyncio.Protocol):
+    """One client's connection, which servers know by ``number``.
+
+    ``closed`` is called when the transport is gone. ``visitor`` is the connection's place among
+    those that the gateway has admitted (``admission.py``), if they are limited.
+    """
+
+    def __init__(
+        self,
+        number: int,
+        services: Services,
+        closed: Callable[[BoltProtocol], None] = lambda _: None,
+        visitor: Visitor | None = None,
+    ) -> None:
+        self.visitor = visitor
+        self.session = Session(Client(number), services.router.delivery)
+        self._services = services
+        self._router = services.router
+        self._closed = closed
+        self._transport: asyncio.Transport | None = None
+        self._trail: AuditTrail | None = None
+        self._step: Step | None = None  # the step that is being performed
+        # The task that performs the step, if the router does not.
+        self._task: asyncio.Future[Any] | None = None
+        self._reading = True
+        self._kept_alive = 0.0
+        self._closing_since = 0.0
+
+    # ----------------------------------------------------------------- asyncio.Protocol
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        # uvloop's transports do not derive from asyncio.Transport.
+        self._transport = transport = cast(asyncio.Transport, transport)
+        transport.set_write_buffer_limits(high=limits.WRITE_BUFFER_BYTES_MAX)
+        client = self.session.client
+        client.address = _address(transport.get_extra_info("peername"))
+        client.gateway_address = _address(transport.get_extra_info("sockname"))
+        client.connector = transport.get_extra_info("connector", client.connector)
+        client.connected, client.close = time.time(), transport.abort
+        self._router.clients[client.number] = client
+        if self._services.audit is not None:
+            self._trail = AuditTrail(self._services.audit, client.address)
+
+    def data_received(self, data: bytes) -> None:
+        if data:
+            self._perform(self.session.receive(data))
+
+    def eof_received(self) -> bool:
+        self._perform(self.session.close())
+        return False
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._perform(self.session.close())
+        self._router.clients.pop(self.session.client.number, None)
+        if self._trail is not None:
+            self._trail.closed()
+        self._closed(self)
+
+    def pause_writing(self) -> None:
+        self.session.writable = False
+
+    def resume_writing(self) -> None:
+        self.session.last_used = self._router.view.clock()
+        self.session.writable = True
+        asyncio.get_running_loop().call_soon(self._check_drained, self._step)
+
+    # ----------------------------------------------------------------- what the session asks for
+
+    def _perform(self, ready: Ready) -> None:
+        transport = self._transport
+        assert transport is not None
+        if ready.abandon:
+            self._abandon()
+        if ready.output and not transport.is_closing():
+            transport.write(b"".join(ready.output))
+        for request, server in ready.notices:
+            self._router.notify(request, server)
+        for answered in ready.answered:
+            self._report(answered)
+        if ready.step is not None:
+            self._start(ready.step)
+        if ready.close:
+            transport.close()
+        elif self._reading is self.session.connection.queue_full:
+            self._reading = not self._reading
+            transport.resume_reading() if self._reading else transport.pause_reading()
+
+    def _start(self, step: Step) -> None:
+        self._step = step
+        if isinstance(step, _ROUTED):
+            self._router.start(step, self._resume)
+        elif isinstance(step, Drain):
+            # uvloop writes, and finds out whether the client reads, at the end of a turn.
+            asyncio.get_running_loop().call_soon(self._check_drained, step)
+        else:
+            self._task = asyncio.ensure_future(self._work_for(step))
+            self._task.add_done_callback(self._on_task_done)
+
+    def _work_for(self, step: Step) -> Awaitable[Any]:
+        if isinstance(step, LogOn):
+            return self._log_on(step.token)
+        if isinstance(step, Execute):
+            return execute(Caller(self._router, self.session.client, step.database), step)
+        assert isinstance(step, Apply)
+        return step.change()
+
+    def _resume(self, result: Any) -> None:
+        self._step = self._task = None
+        self._perform(self.session.resume(result))
+
+    def _check_drained(self, step: Step | None) -> None:
+        if isinstance(step, Drain) and step is self._step and self.session.writable:
+            self._resume(None)
+
+    def _on_task_done(self, task: asyncio.Future[Any]) -> None:
+        if not task.cancelled():
+            result = task.exception() or task.result()
+            if task is self._task:
+                self._resume(result)
+
+    def _abandon(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+        elif self._step is not None:
+            self._router.abandon(self._step, self._resume)
+        self._step = self._task = None
+
+    async def _log_on(self, token: dict[str, Any]) -> Login:
+        if reason := self.visitor.refusal() if self.visitor is not None else "":
+            raise Overloaded(
+                f"{reason}. Close connections that are not needed, or ask the operator to raise "
+                "--bolt_connections_max or --bolt_connections_per_address_max."
+            )
+        host = self.session.client.address.rpartition(":")[0].strip("[]")
+        login = await self._services.authenticator.log_on(token, host)
+        if self.visitor is not None:
+            self.visitor.mark_logged_in()
+        return login
+
+    def _report(self, answered: Answered) -> None:
+        request, code = answered.request, answered.code
+        outcome = "Ignored" if answered.interrupted else code.split(".")[1] if code else "Success"
+        self._services.measure(type(request).__name__, outcome, answered.seconds)
+        if self._trail is not None:
+            self._trail.impersonated = answered.impersonated
+            self._trail.answered(request, code, answered.user, answered.database)
+
+    # ----------------------------------------------------------------- housekeeping
+
+    def keep_alive(self, now: float) -> None:
+        """Send a keep-alive to a client that has waited for long. Call this every second."""
+        session = self.session
+        silent = now - max(session.last_used, self._kept_alive)
+        if session.busy and session.writable and silent > limits.SILENCE_SECONDS_MAX / 3:
+            self._kept_alive = now
+            self._perform(Ready(output=[session.connection.keep_alive()]))
+
+    def overdue(self, now: float, idle_seconds_max: float) -> str:
+        """Why the connection should be ended now; empty if it should not."""
+        if self._transport is None:
+            return ""
+        if self._transport.is_closing():
+            self._closing_since = self._closing_since or now
+            late = now - self._closing_since > limits.CLOSE_SECONDS_MAX
+            return "did not read the last answers" if late else ""
+        if now - self.session.last_used <= idle_seconds_max:
+            return ""
+        if not self.session.writable:
+            return "does not read its results"
+        return "" if self.session.busy else "does nothing"
+
+    def close(self) -> None:
+        """End the connection once the client has read what it was sent."""
+        if self._transport is not None:
+            self._transport.close()
+
+    def abort(self) -> None:
+        """End the connection at once."""
+        if self._transport is not None:
+            self._transport.abort()
+
+
+def _address(name: Any) -> str:
+    """Format the address of one end of a socket as host:port; empty for a Unix socket."""
+    return join_host_port(*name[:2]) if isinstance(name, tuple) else ""

@@ -1,0 +1,245 @@
+"""The Bolt port: accepts connections, and finds out what each of them speaks.
+
+The first byte tells. 0x16 begins TLS, 0x60 Bolt, a capital letter a request of HTTP, which may
+become a WebSocket. It is looked at while it is still in the socket, so that the event loop can do
+TLS as if that had been known before; inside TLS the first byte tells again. A connection that has
+sent nothing yet is a socket and a small object here, no more.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections import Counter
+from collections.abc import Callable
+from typing import Any, cast
+
+from rayft.actors.base import limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.certificates import CertificateFiles
+
+__all__ = ["Listener", "has_body", "is_http"]
+
+
+BACKLOG = 1_024
+# Connections accepted in one turn of the loop, between which those that are there are served.
+ACCEPTS_MAX = 32
+# The pause in accepting connections when descriptors or memory have run out.
+EXHAUSTED_SECONDS = 1.0
+# How long the other end may take to close its side of TLS.
+TLS_CLOSE_SECONDS = 5.0
+
+TLS_RECORD = 0x16  # a handshake (RFC 8446 section 5.1)
+
+# Makes the protocol of a new connection from its visitor, first bytes, and whether it uses TLS.
+Greeter = Callable[[Visitor, bytes, bool], asyncio.Protocol]
+
+
+class Listener:
+    """The sockets on which a gateway listens. Belongs to one event loop."""
+
+    def __init__(self, settings: BoltSettings, admission: Admission, greet: Greeter) -> None:
+        """Load the certificate, if any. Raises ``ConfigurationError`` if it cannot be used."""
+        self.plain = settings.plain
+        self.admission = admission
+        self.greet = greet
+        self.certificates: CertificateFiles | None = None
+        if settings.certificate_file:
+            self.certificates = CertificateFiles(settings.certificate_file, settings.key_file)
+        self.sockets: list[socket.socket] = []
+        self._ended: Counter[str] = Counter()
+
+    async def open(self, host: str, port: int, *, shared: bool = False, first: bool = True) -> int:
+        """Listen, and return the port, which the system chooses if it is 0. Raises ``OSError``.
+
+        With ``shared``, other processes of the same user may listen on the port too. ``first``:
+        this is the first of them, so a port that is in use belongs to another program.
+        """
+        loop = asyncio.get_running_loop()
+        found = await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE)
+        try:
+            for family, address in dict.fromkeys((entry[0], entry[4]) for entry in found):
+                place = cast(tuple[str, int], address)
+                if shared and first:
+                    socket.create_server(place, family=family).close()
+                listening = socket.create_server(
+                    place, family=family, backlog=BACKLOG, reuse_port=shared
+                )
+                listening.setblocking(False)
+                self.sockets.append(listening)
+                loop.add_reader(listening, self._accept, listening)
+        except OSError:
+            self.close()
+            raise
+        return int(self.sockets[0].getsockname()[1])
+
+    def close(self) -> None:
+        """Stop accepting connections. Open ones stay as they are."""
+        listening, self.sockets = self.sockets, []
+        for one in listening:
+            asyncio.get_running_loop().remove_reader(one)
+            one.close()
+
+    def sweep(self) -> None:
+        """Close connections that have not logged in in time, reload certificates, and log.
+
+        Call this about once a second.
+        """
+        now = asyncio.get_running_loop().time()
+        for visitor in self.admission.late(now - limits.AUTHENTICATION_SECONDS_MAX):
+            self.ended("did not log in in time", visitor)
+            visitor.abort()
+        if self.certificates is not None:
+            self.certificates.refresh()
+        if self.admission.evicted:
+            log.warning("too many strangers", turned_out=self.admission.evicted)
+            self.admission.evicted = 0
+        for reason, count in self._ended.items():
+            log.info("connections ended", reason=reason, count=count)
+        self._ended.clear()
+
+    def ended(self, reason: str, visitor: Visitor | None) -> None:
+        """Count a connection that the gateway has closed. The counts are logged once a second."""
+        if len(self._ended) < limits.ENDS_LOGGED_MAX:
+            self._ended[f"{visitor.address if visitor else ''} {reason}"] += 1
+
+    def _accept(self, listening: socket.socket) -> None:
+        for _ in range(ACCEPTS_MAX):
+            try:
+                accepted, peer = listening.accept()
+            except (BlockingIOError, InterruptedError, ConnectionAbortedError):
+                return
+            except OSError as error:
+                log.error("cannot accept connections for a moment", reason=str(error))
+                loop = asyncio.get_running_loop()
+                loop.remove_reader(listening)
+                loop.call_later(EXHAUSTED_SECONDS, self._accept_again, listening)
+                return
+            accepted.setblocking(False)
+            # A peer that vanished without a word is noticed.
+            accepted.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            _Arrival(self, accepted, str(peer[0]))
+
+    def _accept_again(self, listening: socket.socket) -> None:
+        if listening in self.sockets:
+            asyncio.get_running_loop().add_reader(listening, self._accept, listening)
+
+
+class _Arrival:
+    """A new connection until its first byte shows whether it uses TLS."""
+
+    def __init__(self, listener: Listener, accepted: socket.socket, host: str) -> None:
+        self._listener = listener
+        self._socket = accepted
+        self._loop = asyncio.get_running_loop()
+        self._task: asyncio.Task[None] | None = None
+        self._visitor = listener.admission.arrive(host, self._loop.time(), self._abort)
+        self._loop.add_reader(accepted, self._readable)
+
+    def _readable(self) -> None:
+        try:
+            first = self._socket.recv(1, socket.MSG_PEEK)
+        except (BlockingIOError, InterruptedError):
+            return
+        except OSError:
+            first = b""
+        if not first:
+            self._abort()
+            return
+        self._loop.remove_reader(self._socket)
+        encrypted = first[0] == TLS_RECORD
+        if encrypted and self._listener.certificates is None:
+            self._refuse("wants TLS, for which there is no certificate (--bolt_cert_file)")
+        elif not encrypted and not self._listener.plain:
+            answer = _ENCRYPT if is_http(first) else b""
+            self._refuse("is not encrypted (--bolt_tls_level is required)", answer)
+        else:
+            self._task = self._loop.create_task(self._connect(encrypted))
+
+    async def _connect(self, encrypted: bool) -> None:
+        """Hand the socket to the event loop, with TLS if it is ``encrypted``."""
+        options: dict[str, Any] = {}
+        if encrypted:
+            assert self._listener.certificates is not None
+            options = {
+                "ssl": self._listener.certificates.context,
+                "ssl_handshake_timeout": limits.AUTHENTICATION_SECONDS_MAX,
+                "ssl_shutdown_timeout": TLS_CLOSE_SECONDS,
+            }
+        try:
+            await self._loop.connect_accepted_socket(
+                lambda: _FirstByte(self._listener.greet, self._visitor, encrypted),
+                self._socket,
+                **options,
+            )
+        except (OSError, ssl.SSLError) as error:
+            reason = getattr(error, "reason", None) or type(error).__name__
+            self._listener.ended(f"failed in the handshake of TLS: {reason}", self._visitor)
+            self._end()
+        except asyncio.CancelledError:  # turned out, or late
+            self._end()
+
+    def _refuse(self, reason: str, answer: bytes = b"") -> None:
+        self._listener.ended(reason, self._visitor)
+        if answer:
+            try:
+                self._socket.recv(limits.REFUSED_BYTES_READ)  # else closing would drop the answer
+                self._socket.send(answer)
+            except OSError:
+                pass
+        self._abort()
+
+    def _abort(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            return
+        self._loop.remove_reader(self._socket)
+        self._end()
+
+    def _end(self) -> None:
+        self._visitor.leave()
+        self._socket.close()
+
+
+class _FirstByte(asyncio.Protocol):
+    """Reads a connection's first bytes, and then hands it to the matching protocol."""
+
+    def __init__(self, greet: Greeter, visitor: Visitor, encrypted: bool) -> None:
+        self._greet = greet
+        self._visitor = visitor
+        self._encrypted = encrypted
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        # uvloop's transports do not derive from asyncio.Transport.
+        self._transport = cast(asyncio.Transport, transport)
+        self._visitor.abort = self._transport.abort
+
+    def data_received(self, data: bytes) -> None:
+        protocol = self._greet(self._visitor, data, self._encrypted)
+        self._transport.set_protocol(protocol)
+        protocol.connection_made(self._transport)
+        protocol.data_received(data)
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._visitor.leave()
+
+
+def is_http(data: bytes) -> bool:
+    """Whether a connection's first bytes begin an HTTP request, with a method in capitals."""
+    return data[:1].isalpha() and data[:1].isupper()
+
+
+def has_body(data: bytes) -> bool:
+    """Whether an HTTP request's first bytes begin POST, PUT, PATCH or DELETE."""
+    return data[:1] in (b"P", b"D")
+
+
+_TEXT = b"This port takes encrypted connections only: https://, wss://, bolt+s:// or neo4j+s://.\n"
+_ENCRYPT = (
+    b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Type: text/plain\r\n"
+    b"Content-Length: %d\r\n\r\n%s" % (len(_TEXT), _TEXT)
+)

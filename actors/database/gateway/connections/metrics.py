@@ -1,0 +1,199 @@
+"""A gateway's metrics for Prometheus: its clients, their latencies, and its server's state.
+
+Requests are counted as they are answered. A server is asked for its numbers when somebody wants to
+see them; one that does not answer within a second is down, and has none.
+
+A cluster may have many thousand databases, so only the largest have series of their own. Their
+names are shown only to a client that may use them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from itertools import accumulate
+from typing import Any
+
+from prometheus_client import CollectorRegistry, Gauge, generate_latest
+from prometheus_client.core import HistogramMetricFamily
+from prometheus_client.registry import Collector
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.base.limits import INFORMATION_SECONDS_MAX
+from rayft.actors.database.auth.roles import BUILT_IN
+from rayft.actors.database.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.client import Client, Login
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.commands.servers import administer
+from rayft.actors.database.gateway.connections.request_times import SECONDS, RequestTimes
+from rayft.actors.database.rpc import requests
+from rayft.graph.cypher.syntax.commands import ShowServers
+from rayft.graph.errors import GraphError
+
+__all__ = ["Metrics"]
+
+_VOTERS = ("leader", "follower", "witness")  # roles in SHOW SERVERS
+
+_DEFAULT_SIZES = ("vertex_count", "edge_count")
+
+# By the items of SHOW STORAGE INFO.
+_STORAGE = {
+    "vertex_count": ("rayft_nodes", "Nodes in the database neo4j"),
+    "edge_count": ("rayft_relationships", "Relationships in the database neo4j"),
+    "database_count": ("rayft_databases", "Databases of the cluster"),
+    "stopped_database_count": ("rayft_databases_stopped", "Databases that are stopped"),
+    "memory_usage": ("rayft_memory_bytes", "Resident memory of the server"),
+    "disk_usage": ("rayft_disk_bytes", "Size of the server's data directory"),
+    "memory_limit": ("rayft_memory_limit_bytes", "The limit on the server's resident memory"),
+    "data_memory": ("rayft_data_memory_bytes", "Memory that stays when no query runs"),
+    "query_memory": ("rayft_query_memory_bytes", "Memory that queries and open results hold"),
+    "transactions_stopped_for_memory": (
+        "rayft_transactions_stopped_for_memory",
+        "Transactions stopped for lack of memory since the server started",
+    ),
+    "long_queries": ("rayft_long_queries", "Long queries that share the processor"),
+    "waiting_queries": ("rayft_waiting_queries", "Queries that wait for their turn"),
+    "waiting_writes": ("rayft_waiting_writes", "Writes that wait to be executed"),
+    "readers": ("rayft_readers", "Reader processes that take reads"),
+    "reader_memory": ("rayft_reader_memory_bytes", "Memory of the server's readers"),
+    "reader_queries": ("rayft_reader_queries", "Queries that run in readers"),
+    "queries_run_by_readers": (
+        "rayft_queries_run_by_readers",
+        "Queries that readers have run since the server started",
+    ),
+    "standby_healthy": ("rayft_standby_healthy", "Whether a standby follows all databases in time"),
+    "standby_databases_behind": (
+        "rayft_standby_databases_behind",
+        "Databases that a standby does not follow, or that are more than a minute behind",
+    ),
+    "standby_lag_seconds": ("rayft_standby_lag_seconds", "The greatest lag of a followed database"),
+    "readers_lost": ("rayft_readers_lost", "Readers that have died since the server started"),
+}
+
+
+class _RequestHistogram(Collector):
+    """Presents ``RequestTimes`` to Prometheus."""
+
+    def __init__(self, times: RequestTimes) -> None:
+        self._times = times
+
+    def collect(self) -> Iterable[HistogramMetricFamily]:
+        name, labels = "rayft_bolt_request_seconds", ("request", "outcome")
+        family = HistogramMetricFamily(name, "From a Bolt request to its answer", labels=labels)
+        bounds = [*map(str, SECONDS), "+Inf"]
+        for kind, (*counts, seconds) in self._times.kinds.items():
+            family.add_metric(kind, list(zip(bounds, accumulate(counts), strict=True)), seconds)
+            named = dict(zip(labels, kind, strict=True))
+            family.add_sample(f"{name}_created", named, self._times.created[kind])
+        return [family]
+
+
+class Metrics:
+    """The Prometheus metrics of one gateway. It belongs to the gateway's event loop."""
+
+    def __init__(self, router: Router, times: RequestTimes | None = None) -> None:
+        self._router = router
+        self._caller = Caller(router)
+        self._registry = CollectorRegistry()
+        self._clients = Gauge(
+            "rayft_bolt_clients", "Bolt connections of this gateway", registry=self._registry
+        )
+        self.requests = times or RequestTimes()
+        self._registry.register(_RequestHistogram(self.requests))
+        self._up = self._gauge("rayft_server_up", "Whether the server answers")
+        self._ails = self._gauge("rayft_server_ailing", "Whether it has no good graph at present")
+        self._leads = self._gauge("rayft_leader", "Whether the server leads")
+        self._refuses = self._gauge(
+            "rayft_writes_refused", "Whether it refuses writes for lack of room"
+        )
+        self._term = self._gauge("rayft_term", "The server's term")
+        self._storage = {item: self._gauge(*names) for item, names in _STORAGE.items()}
+        self._member_up = self._gauge("rayft_member_up", "Whether the leader hears the member")
+        self._voter = self._gauge("rayft_member_voter", "Whether the member votes")
+        self._lag = self._gauge("rayft_member_lag", "Log entries that the member lacks")
+        self._server_gauges = [self._ails, self._leads, self._term, self._member_up, self._lag]
+        self._server_gauges += [self._voter, self._refuses, *self._storage.values()]
+        self._sizes = [
+            self._gauge(f"rayft_database_{what}", f"The {what} of a large database", "database")
+            for what in ("nodes", "relationships")
+        ]
+        self._server_gauges += self._sizes
+
+    def _gauge(self, name: str, text: str, *labels: str) -> Gauge:
+        return Gauge(name, text, ("server", *labels), registry=self._registry)
+
+    async def text(self, login: Login | None = None) -> str:
+        """Collect all metrics, and return them in Prometheus' text format.
+
+        ``login`` is that of the client; without one, no database is named.
+        """
+        storage, raft, members = await self._ask()
+        largest: list[Any] = []
+        if raft is not None and login:
+            largest = await self._largest_databases(login)
+            listed = any(name == DEFAULT_DATABASE for name, *_ in largest)
+            if not listed and not await self._has_built_in_roles_only(login):
+                storage = [row for row in storage if row[1] not in _DEFAULT_SIZES]
+        # From here on nothing waits, so two who ask at once cannot mix what they are told.
+        for gauge in self._server_gauges:
+            gauge.clear()
+        home = self._router.view.home
+        self._clients.set(len(self._router.clients))
+        self._up.labels(home).set(raft is not None)
+        if raft is not None:
+            self._leads.labels(home).set(raft[0])
+            self._term.labels(home).set(raft[1])
+            self._ails.labels(home).set(any(item == "health" for _, item, _ in storage))
+            self._refuses.labels(home).set(any(item == "refused_writes" for _, item, _ in storage))
+        for _, item, value in storage:
+            if item in self._storage:
+                self._storage[item].labels(home).set(value)
+        for name, *counts in largest:
+            for gauge, count in zip(self._sizes, counts, strict=True):
+                gauge.labels(home, name).set(count)
+        for member in members:
+            self._member_up.labels(member["id"]).set(member["health"] == "up")
+            self._voter.labels(member["id"]).set(member["role"] in _VOTERS)
+            if member["lag"] is not None:
+                self._lag.labels(member["id"]).set(member["lag"])
+        return generate_latest(self._registry).decode()
+
+    async def _largest_databases(self, login: Login) -> list[Any]:
+        """The name and the counts of each of the largest databases that a user may count in."""
+        caller = Caller(self._router, Client(login=login), SYSTEM_DATABASE)
+        try:
+            rows = await caller.ask(self._router.view.home, requests.StorageInfo())
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            return []
+        return next((value for _, item, value in rows if item == "largest_databases"), [])
+
+    async def _has_built_in_roles_only(self, login: Login) -> bool:
+        """Whether a user is no tenant. One that exists only to collect metrics has no role."""
+        caller = Caller(self._router, Client(login=login), SYSTEM_DATABASE)
+        request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
+        try:
+            users = await caller.ask(self._router.view.home, request)
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            return False
+        return all(role in BUILT_IN for user in users for role in user["roles"])
+
+    async def _ask(self) -> tuple[list[Any], Any, Iterable[dict[str, Any]]]:
+        """Ask the home server for its storage, its Raft role and, if it leads, the members."""
+        storage: list[Any] = []
+        raft, home = None, self._router.view.home
+        try:
+            async with asyncio.timeout(INFORMATION_SECONDS_MAX):
+                storage = await self._caller.ask(home, requests.StorageInfo())
+                of_all = await self._caller.ask(
+                    home, requests.StorageInfo(database=SYSTEM_DATABASE)
+                )
+                storage += [row for row in of_all if row[1].endswith("database_count")]
+                raft = await self._caller.ask(home, requests.RaftInfo())
+                if raft[0]:
+                    columns, rows = await administer(self._caller, ShowServers())
+                    return storage, raft, [dict(zip(columns, row, strict=True)) for row in rows]
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            pass
+        return storage, raft, ()

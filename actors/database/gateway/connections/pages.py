@@ -1,0 +1,190 @@
+"""What the Bolt port answers to an ordinary request of HTTP.
+
+GET /              for a browser the page for queries (``web_files.py``); for others where Bolt and
+                   the Query API are, as Neo4j's port for HTTP says it
+GET /health/...    whether to send clients here, for load balancers
+GET /metrics       numbers for Prometheus: ``metrics.py``
+
+A load balancer may ask whether to send clients here. The gateway answers::
+
+    GET /health/alive     it answers at all
+    GET /health/ready     it takes queries: it is not about to end, and knows who could answer them
+    GET /health/writable  it takes writes as well: it reaches the leader, which has room for them
+
+A supervisor such as Kubernetes asks about the gateway's own server (``server_probe.py``)::
+
+    GET /health/server     the server answers
+    GET /health/caught-up  the server is a member, and has all that the leader had a moment ago
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
+
+from prometheus_client import CONTENT_TYPE_LATEST
+
+from rayft.actors.base.errors import NotDone
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.view import ClusterView
+from rayft.actors.database.gateway.connections.metrics import Metrics
+from rayft.actors.database.gateway.connections.server_probe import ServerProbe
+from rayft.actors.database.gateway.connections.web_files import web_file
+from rayft.actors.database.gateway.security.audit import AuditLog
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.gateway.session.session import NEO4J_VERSION
+
+if TYPE_CHECKING:  # many gateways are asked nothing by HTTP
+    from websockets.http11 import Request
+
+
+from rayft.actors.database.gateway.cluster import error_texts
+
+__all__ = ["Page", "Pages", "header_of", "health"]
+
+_HOST = re.compile(r"[A-Za-z0-9._-]+(:\d{1,5})?|\[[0-9A-Fa-f:.]+\](:\d{1,5})?")
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """The response to an HTTP GET. It is plain text unless ``headers`` override the defaults."""
+
+    status: int
+    text: str
+    headers: Mapping[str, str] = field(default_factory=dict)
+
+
+class Pages:
+    """Answers HTTP GET requests at the Bolt port. It belongs to a gateway's event loop.
+
+    With ``open_metrics``, /metrics needs no login even when authentication is on.
+    """
+
+    def __init__(
+        self,
+        router: Router,
+        authenticator: Authenticator,
+        metrics: Metrics,
+        *,
+        open_metrics: bool = False,
+    ) -> None:
+        self._router = router
+        self._authenticator = authenticator
+        self._metrics = metrics
+        self._open_metrics = open_metrics
+        probe = ServerProbe(router)
+        self._probes = {
+            "/health/server": probe.why_not_answering,
+            "/health/caught-up": probe.why_not_caught_up,
+        }
+        self._why_writes_are_refused = probe.why_writes_are_refused
+        self.audit: AuditLog | None = None  # hears of logins that failed
+
+    async def answer(self, request: Request, client: str, encrypted: bool) -> Page:
+        """Answer a request from the address ``client``, which came over TLS if ``encrypted``."""
+        if request.method != "GET":
+            return Page(405, "This is the port of a database (Bolt): GET only.\n")
+        path = request.path.partition("?")[0]
+        if path in self._probes:
+            return Page(*_verdict(path, await self._probes[path]()))
+        if path.startswith("/health"):
+            status, text = health(path, self._router.view)
+            if status == OK and path == "/health/writable":
+                status, text = _verdict(path, await self._why_writes_are_refused())
+            return Page(status, text)
+        if path == "/metrics":
+            return await self._metrics_page(header_of(request, "Authorization"), client)
+        if found := web_file(path, header_of(request, "Accept")):
+            return Page(200, *found)
+        return _discovery(
+            header_of(request, "Host"), encrypted, self._router.delivery.queries.edition
+        )
+
+    async def _metrics_page(self, authorization: str, client: str) -> Page:
+        """Answer /metrics, after checking the login unless the metrics are open."""
+        login = None
+        try:
+            if not self._open_metrics:
+                login = await self._authenticator.log_on(_token(authorization), client)
+        except RequestFailed as refusal:
+            if self.audit is not None:
+                self.audit.logged_on(client, getattr(refusal, "user", ""), refusal.code)
+            return Page(401, f"{refusal.message}\n", {"WWW-Authenticate": 'Basic realm="rayft"'})
+        except NotDone as error:
+            return Page(503, f"{error}\n")
+        return Page(200, await self._metrics.text(login), {"Content-Type": CONTENT_TYPE_LATEST})
+
+
+def header_of(request: Request, name: str) -> str:
+    """The value of a request's header; empty if it is absent, and joined if it is repeated."""
+    return ", ".join(request.headers.get_all(name))
+
+
+def _token(authorization: str) -> dict[str, str]:
+    """Convert basic or bearer authentication to a Bolt token, anonymous if malformed."""
+    scheme, _, encoded = authorization.partition(" ")
+    if scheme.lower() == "bearer":
+        return {"scheme": "bearer", "credentials": encoded.strip()}
+    try:
+        name, colon, password = base64.b64decode(encoded).decode().partition(":")
+    except ValueError:
+        colon = ""
+    if scheme.lower() != "basic" or not colon:
+        return {"scheme": "none"}
+    return {"scheme": "basic", "principal": name, "credentials": password}
+
+
+def _discovery(host: str, encrypted: bool, edition: str) -> Page:
+    if not _HOST.fullmatch(host):
+        return Page(400, "The Host header is missing or invalid.\n")
+    secure = "+s" if encrypted else ""
+    document = {
+        "query": f"http{'s' if encrypted else ''}://{host}/db/{{databaseName}}/query/v2",
+        "bolt_routing": f"neo4j{secure}://{host}",
+        "bolt_direct": f"bolt{secure}://{host}",
+        "neo4j_version": NEO4J_VERSION,
+        "neo4j_edition": edition,
+    }
+    headers = {
+        "Content-Type": "application/json",
+        "Access-Control-Allow-Origin": "*",  # Neo4j Browser comes from elsewhere
+    }
+    return Page(200, json.dumps(document) + "\n", headers)
+
+
+# What a load balancer may ask.
+
+OK = 200
+NOT_FOUND = 404
+UNAVAILABLE = 503
+
+
+def health(path: str, view: ClusterView) -> tuple[int, str]:
+    """The HTTP status and the explanation for a path below /health/."""
+    question = path.removeprefix("/health/")
+    if question not in ("alive", "ready", "writable"):
+        return NOT_FOUND, "Below /health/ are alive, ready, writable, server and caught-up.\n"
+    why = "" if question == "alive" else _why_not(view, writes=question == "writable")
+    return _verdict(path, why)
+
+
+def _verdict(path: str, why_not: str) -> tuple[int, str]:
+    if why_not:
+        return UNAVAILABLE, f"{why_not}\n"
+    return OK, path.removeprefix("/health/") + "\n"
+
+
+def _why_not(view: ClusterView, *, writes: bool) -> str:
+    """Why this gateway cannot take queries, or ``writes``, right now; empty if it can."""
+    if view.leaving:
+        return error_texts.LEAVING
+    if writes and not view.serving_leader:
+        return error_texts.NO_LEADER
+    if not any(view.may_read(server) for server in view.servers):
+        return error_texts.NO_READER
+    return ""

@@ -1,0 +1,111 @@
+"""Whether a gateway's own server runs and is up to date, for Kubernetes and other supervisors.
+
+A gateway passes queries on to other servers, so it stays ready for clients while its own server is
+dead or frozen. Whoever is about to take another host away must know about the server itself.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.gateway.cluster import error_texts
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.commands.servers import administer
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.rpc.requests import RaftInfo, StorageInfo
+from rayft.actors.database.statements.administration import DAMAGE_NOTE, obstacles
+from rayft.actors.database.statements.refused_writes import LARGE, refusal_text
+from rayft.graph.cypher.syntax.commands import ShowServers
+from rayft.graph.errors import GraphError
+
+__all__ = ["ServerProbe"]
+
+# How long the server may take to receive what the leader had when it was first asked.
+CATCH_UP_SECONDS_MAX = 2.0
+POLL_SECONDS = 0.05
+
+Row = dict[str, Any]
+
+
+class ServerProbe:
+    """Checks the health of a gateway's own server. It belongs to the gateway's event loop.
+
+    Each method returns the reason for a failed check, or "" if the check passes.
+    """
+
+    def __init__(self, router: Router) -> None:
+        self._caller = Caller(router)
+        self._view = router.view
+        self._running: asyncio.Task[str] | None = None
+        self._asking: asyncio.Task[str] | None = None
+
+    async def why_not_answering(self) -> str:
+        """Check that the home server answers. This does not depend on a leader."""
+        try:
+            await self._caller.ask(self._view.home, RaftInfo())
+        except (RayftError, ServerLost, TimeoutError):
+            return f"Server {self._view.home} does not answer."
+        return ""
+
+    async def why_writes_are_refused(self) -> str:
+        """Check that the leader has room for writes. Concurrent callers share one check.
+
+        A leader passes if it refuses only large writes, or is too busy to answer.
+        """
+        if self._asking is None or self._asking.done():
+            self._asking = asyncio.create_task(self._ask_leader())
+        return await asyncio.shield(self._asking)
+
+    async def _ask_leader(self) -> str:
+        try:
+            rows = await self._caller.ask(self._view.serving_leader, StorageInfo())
+        except (GraphError, RayftError, ServerLost, TimeoutError):
+            return ""
+        refused = "".join(value for _, item, value in rows if item == "refused_writes")
+        return "" if refused == LARGE else refusal_text(refused)
+
+    async def why_not_caught_up(self) -> str:
+        """Check that the home server has the leader's log. Concurrent callers share one check."""
+        if self._running is None or self._running.done():
+            self._running = asyncio.create_task(self._look())
+        return await asyncio.shield(self._running)
+
+    async def _look(self) -> str:
+        if self._view.leaving:
+            return error_texts.LEAVING
+        if problem := await self.why_not_answering():
+            return problem
+        problem = "No leader answers, so it is not known whether this server is up to date."
+        target = None
+        try:
+            async with asyncio.timeout(CATCH_UP_SECONDS_MAX):
+                while True:
+                    columns, rows = await administer(self._caller, ShowServers())
+                    servers = [dict(zip(columns, row, strict=True)) for row in rows]
+                    if target is None:
+                        target = max(row["match_index"] or 0 for row in servers)
+                    if not (problem := _problem(servers, self._view.home, target)):
+                        break
+                    await asyncio.sleep(POLL_SECONDS)
+        except (GraphError, RequestFailed, RayftError, ServerLost, TimeoutError):
+            pass
+        return problem
+
+
+def _problem(servers: list[Row], server_id: int, target: int) -> str:
+    """The reason, by the rows of SHOW SERVERS, why a server has not caught up to ``target``."""
+    row = next((row for row in servers if row["id"] == server_id), None)
+    if row is None or row["role"] in ("joining", "removed", "waiting"):
+        return f"Server {server_id} is not a full member of the cluster."
+    if row["health"] != "up":
+        return f"The leader does not hear server {server_id}."
+    # One damaged database must not take all servers out of a load balancer.
+    if troubles := [note for note in obstacles(row["note"]) if not note.startswith(DAMAGE_NOTE)]:
+        return f"Server {server_id}: {'; '.join(troubles)}."
+    if (lacking := target - (row["match_index"] or 0)) > 0:
+        return f"Server {server_id} lacks {lacking} entries of the log."
+    return ""

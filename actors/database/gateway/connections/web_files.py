@@ -1,0 +1,63 @@
+"""The files of the page for browsers, which lie in ``actors/database/gateway/page/``.
+
+The page may load nothing but them and ask nobody but this server; nothing written into it can run
+(Content-Security-Policy). Browsers ask each time whether a file has changed, because old modules
+would not fit those of a newer version.
+"""
+
+from __future__ import annotations
+
+from functools import cache
+from importlib import resources
+
+__all__ = ["web_file"]
+
+_PREFIX = "/browser/"
+_TYPES = {
+    "html": "text/html",
+    "css": "text/css",
+    "js": "text/javascript",
+    "svg": "image/svg+xml",
+}
+_POLICY = "; ".join(
+    (
+        "default-src 'none'",
+        "script-src 'self'",
+        "style-src 'self'",
+        "img-src 'self'",
+        "connect-src 'self'",
+        "base-uri 'none'",
+        "form-action 'none'",
+        "frame-ancestors 'none'",
+    )
+)
+
+
+def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
+    """The text and headers of the web page's file at ``path``; None if there is none.
+
+    ``accept`` is the request's header, which tells browsers from other programs.
+    """
+    if path in ("/", _PREFIX, _PREFIX[:-1]):
+        name = "index.html" if "text/html" in accept or path != "/" else ""
+    else:
+        name = path.removeprefix(_PREFIX) if path.startswith(_PREFIX) else ""
+    text = _files().get(name)
+    if text is None:
+        return None
+    return text, {
+        "Content-Type": f"{_TYPES[name.rpartition('.')[2]]}; charset=utf-8",
+        "Content-Security-Policy": _POLICY,
+        "X-Content-Type-Options": "nosniff",
+        "Referrer-Policy": "no-referrer",
+        "Cache-Control": "no-cache",
+        "Vary": "Accept",
+    }
+
+
+@cache
+def _files() -> dict[str, str]:
+    """Read the page's files, which are few and small, into a dictionary by name."""
+    folder = resources.files("rayft.actors.database.gateway").joinpath("page")
+    found = (file for file in folder.iterdir() if file.name.rpartition(".")[2] in _TYPES)
+    return {file.name: file.read_text("utf-8") for file in found}

@@ -1,0 +1,130 @@
+"""The side of a gateway that faces clients: it gives each connection its protocol and its session.
+
+It knows servers only through a ``Router``, and nothing of Ray. So a gateway actor and a database in
+a user's process serve their clients with the same code.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from rayft.actors.database.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.connections.listener import Listener, has_body, is_http
+from rayft.actors.database.gateway.connections.request_times import RequestTimes
+from rayft.actors.database.gateway.security.audit import AuditLog
+from rayft.actors.database.gateway.security.handle_access import (
+    HandleAuthenticator,
+    SocketKind,
+    new_secret,
+)
+
+if TYPE_CHECKING:
+    from rayft.actors.database.gateway.connections.pages import Pages
+    from rayft.actors.database.gateway.http.query_api import QueryApi
+
+__all__ = ["Frontend"]
+
+
+class Frontend:
+    """The clients of one gateway. It belongs to one event loop."""
+
+    def __init__(self, router: Router, bolt: BoltSettings) -> None:
+        self._router = router
+        self._bolt = bolt
+        self.secret = new_secret()
+        self._authenticators = {
+            door: HandleAuthenticator(router, bolt.authentication, self.secret, door)
+            for door in SocketKind
+        }
+        self.authenticator = self._authenticators[SocketKind.BOLT]
+        self._times = RequestTimes()
+        self.sessions: set[BoltProtocol] = set()
+        self.numbers = itertools.count(1)  # of connections
+        self.audit: AuditLog | None = None  # is set before the first client, if it must log in
+
+    def sweep(self, listener: Listener) -> None:
+        """End overdue connections, and keep waiting ones alive. Call this about once a second."""
+        listener.sweep()
+        if self.audit is not None:
+            self.audit.sweep()
+        now = self._router.view.clock()
+        for session in list(self.sessions):
+            if reason := session.overdue(now, self._bolt.idle_seconds_max):
+                listener.ended(reason, session.visitor)
+                session.abort()
+            session.keep_alive(now)
+
+    def greet(self, visitor: Visitor, first: bytes, encrypted: bool) -> asyncio.Protocol:
+        """Choose the protocol for a new connection, Bolt or HTTP, by its first bytes."""
+
+        def new_session() -> BoltProtocol:
+            return self._new_session(visitor, self.authenticator)
+
+        if not is_http(first):
+            return new_session()
+        # Many gateways never see a browser, or anybody else who speaks HTTP.
+        if has_body(first):
+            from rayft.actors.database.gateway.http.exchange import Exchange
+
+            return Exchange(visitor, encrypted, self._query_api.answer)
+        from rayft.actors.database.gateway.connections.websocket import WebSocket
+
+        return WebSocket(
+            new_session,
+            trusted=lambda: visitor.authenticated,
+            lost=visitor.leave,
+            pages=self._pages,
+            # Where there are passwords, a page can do nothing without one.
+            origins=("*",) if self._bolt.authentication.enabled else self._bolt.origins,
+            encrypted=encrypted,
+        )
+
+    @cached_property
+    def _pages(self) -> Pages:
+        from rayft.actors.database.gateway.connections.metrics import Metrics
+        from rayft.actors.database.gateway.connections.pages import Pages
+
+        metrics, is_open = Metrics(self._router, self._times), self._bolt.open_metrics
+        pages = Pages(self._router, self.authenticator, metrics, open_metrics=is_open)
+        pages.audit = self.audit
+        return pages
+
+    @cached_property
+    def _query_api(self) -> QueryApi:
+        from rayft.actors.database.gateway.http.origins import Origins
+        from rayft.actors.database.gateway.http.query_api import QueryApi
+
+        def new_session(visitor: Visitor) -> BoltProtocol:
+            return self._new_session(visitor, self.authenticator, has_socket=False)
+
+        address, _, _ = self._router.access
+        login = self._bolt.authentication.enabled
+        origins = Origins(login=login, advertised=address, allowed=self._bolt.origins)
+        return QueryApi(new_session, origins)
+
+    def greet_handle(self, visitor: Visitor, local: bool) -> asyncio.Protocol:
+        """Make the Bolt protocol for a connection to one of the sockets for Python handles."""
+        return self._new_session(
+            visitor, self._authenticators[SocketKind.LOCAL if local else SocketKind.RAY]
+        )
+
+    def _new_session(
+        self, visitor: Visitor, authenticator: HandleAuthenticator, *, has_socket: bool = True
+    ) -> BoltProtocol:
+        """Make a Bolt session. With ``has_socket``, its end also releases the visitor's slot."""
+
+        def closed(session: BoltProtocol) -> None:
+            self.sessions.discard(session)
+            if has_socket:
+                visitor.leave()
+
+        services = Services(self._router, authenticator, self._times.answered, self.audit)
+        session = BoltProtocol(next(self.numbers), services, closed, visitor)
+        self.sessions.add(session)
+        return session

@@ -1,0 +1,370 @@
+"""One Bolt gateway: sockets on one side, channels to the servers on the other.
+
+All of it is asyncio code in one event loop, which ``GatewayActor`` runs. It puts the parts
+together, listens for clients, and watches the servers and the other gateways.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import os
+import secrets
+import time
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from ray.exceptions import ActorUnavailableError
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.addresses import parse_address, write_host_port
+from rayft.actors.base.clock import server_clock
+from rayft.actors.base.config import ConfigurationError, is_loopback
+from rayft.actors.base.logs import configure_logs, log
+from rayft.actors.database.compat.first_handle import FirstHandleEndpoint
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.gateway.bolt_settings import BoltSettings
+from rayft.actors.database.gateway.cluster.client import (
+    addresses_of,
+    close_clients,
+    connections_of,
+    metadata_of,
+)
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
+from rayft.actors.database.gateway.cluster.termination import stop_retries
+from rayft.actors.database.gateway.cluster.view import Server
+from rayft.actors.database.gateway.cluster.vouching import vouch_for
+from rayft.actors.database.gateway.connections import pages  # noqa: F401  # before an upgrade replaces it
+from rayft.actors.database.gateway.connections.admission import Admission, descriptors_for
+from rayft.actors.database.gateway.connections.listener import Listener
+from rayft.actors.database.gateway.frontend import Frontend
+from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail, open_audit_log
+from rayft.actors.database.gateway.security.handle_access import (
+    HandleListener,
+)
+from rayft.actors.database.rpc.codec import decode_replies
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.pulse import PulseReader
+from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
+from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
+from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
+from rayft.actors.platform.oom_score import take_oom_score_of_parent
+
+__all__ = ["Gateway"]
+
+
+DRAIN_POLL_SECONDS = 0.02
+# With fewer processors, a client, its gateway and the leader leave none to a follower.
+SPREAD_READS_PROCESSORS_MIN = 4
+
+
+class Gateway:
+    """One Bolt gateway, in front of server ``home``. Belongs to one event loop."""
+
+    def __init__(
+        self,
+        home: int,
+        directory: str,
+        supervisor_pid: int,
+        replication_timeout_ms: int,
+        queries: QuerySettings,
+        bolt: BoltSettings,
+        loop: asyncio.AbstractEventLoop,
+    ) -> None:
+        self._home = home
+        self._directory = directory
+        self._supervisor_pid = supervisor_pid
+        self.key = secrets.randbits(63) | 1
+        self._router = Router(
+            home,
+            self._send,
+            loop,
+            replication_timeout_s=replication_timeout_ms / 1000,
+            queries=queries,
+            key=self.key,
+        )
+        self._view = self._router.view
+        self._frontend = Frontend(self._router, bolt)
+        self._sessions = self._frontend.sessions
+        self._first_handles = FirstHandleEndpoint(
+            self._router, lambda: next(self._frontend.numbers)
+        )
+        self._view.table_seconds = bolt.routing_table_seconds
+        self._bolt = bolt
+        self._audit: AuditLog | None = None  # only if authentication is on
+        self._listener: Listener | None = None
+        self._handles: HandleListener | None = None
+        self._description: dict[str, Any] | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
+        # The newest incarnation of each server and the channel to it, by server id.
+        self._channels: dict[int, tuple[Introduction, ServerChannel]] = {}
+        self._streams = itertools.count(1)
+        # Gateways that seem to be earlier incarnations of others, by server id and process. One may
+        # in fact be later, if the host's clock, which orders incarnations, was set back.
+        self._passed_over: dict[tuple[int, int], Introduction] = {}
+        self.notice: str | None = None  # see ``GatewayActor.notice``
+
+    # ----------------------------------------------------------------- life
+
+    async def start(
+        self, host: str, port: int, advertised: str, process: int = 0, first: bool = True
+    ) -> dict[str, Any]:
+        """Listen on host:port, and advertise the address ``advertised`` to clients.
+
+        ``process`` numbers the gateway among those that share the port; ``first`` says that no
+        other one listens yet.
+
+        Returns the fields of this gateway's ``Introduction``, or ``{"refused": why}``.
+        """
+        configure_logs(Path(self._directory) / "log" / "gateway.log", self._home)
+        if self._bolt.authentication.enabled:
+            # Several processes cannot rotate one file.
+            name = f"audit-{process}.log" if process else "audit.log"
+            self._audit = open_audit_log(Path(self._directory) / "log" / name, self._home)
+            self._frontend.audit = self._audit
+        take_oom_score_of_parent()
+        strangers_max, clients_max = descriptors_for(self._bolt.connections_max)
+        if clients_max < self._bolt.connections_max:
+            log.warning("the limit of open files is too low", clients_max=clients_max)
+        admission = Admission(
+            strangers_max=strangers_max,
+            clients_max=clients_max,
+            clients_per_address_max=self._bolt.connections_per_address_max,
+        )
+        try:
+            self._listener = Listener(self._bolt, admission, self._frontend.greet)
+            await self._listener.open(host, port, shared=self._bolt.processes > 1, first=first)
+        except ConfigurationError as error:
+            return {"refused": str(error)}
+        except OSError as error:
+            reason = f"Bolt cannot listen on {host}:{port}: {error.strerror or error}"
+            return {
+                "refused": f"{reason}. Stop the program that uses it, or choose another --port."
+            }
+        self._handles = HandleListener(admission, self._frontend.greet_handle)
+        self._handles.open_local(Path(self._directory).parent, port)
+        certificate = ""
+        if not self._bolt.plain:
+            certificate = Path(self._bolt.certificate_file).read_text("ascii")
+        self._router.access = advertised, self._frontend.secret, certificate
+        self._background(self._housekeeping())
+        self._background(self._make_administrator())
+        log.info("listening", host=host, port=port)
+        self._description = {
+            "kind": "gateway",
+            "server_id": self._home,
+            "incarnation": time.time_ns(),
+            "address": advertised,
+            "key": self.key,
+            "process": process,
+            "format": formats.NEWEST,
+            "open": not self._bolt.authentication.enabled,
+        }
+        return self._description
+
+    def describe(self) -> dict[str, Any] | None:
+        """The fields of this gateway's ``Introduction``; ``None`` before it has started."""
+        return self._description
+
+    async def stop(self, drain: bool) -> None:
+        """Close the listener and all connections.
+
+        With ``drain``, first let clients finish what is under way, and refuse new transactions so
+        that drivers turn to another gateway.
+        """
+        if self._listener is not None:
+            self._listener.close()
+        if self._handles is not None:
+            self._handles.close()
+        if drain and self._sessions:
+            await self._drain()
+        for session in list(self._sessions):
+            session.close()
+        if self._audit is not None:
+            self._audit.sweep(all_of_them=True)
+
+    async def _drain(self) -> None:
+        self._view.leaving = True
+        loop = asyncio.get_running_loop()
+        begun = loop.time()
+        while (passed := loop.time() - begun) < limits.DRAIN_SECONDS_MAX:
+            idle = all(session.session.idle for session in self._sessions)
+            if idle and (passed > limits.DRAIN_SECONDS_MIN or not self._sessions):
+                return
+            await asyncio.sleep(DRAIN_POLL_SECONDS)
+
+    async def introduce(self, newcomers: list[Introduction]) -> None:
+        """Record the servers and gateways that are introduced, and watch the new ones."""
+        for newcomer in newcomers:
+            if self._meet(newcomer):
+                log.info("met", kind=newcomer.kind, id=newcomer.server_id)
+                if newcomer.key != self.key or newcomer.kind == "server":
+                    self._background(self._watch(newcomer))
+            elif newcomer.kind == "gateway":
+                place = newcomer.server_id, newcomer.process
+                known = self._view.gateway_processes.get(place)
+                if known is not None and known.key != newcomer.key:
+                    self._passed_over[place] = newcomer
+
+    def deliver(self, data: bytes) -> None:
+        """Pass a server's message of replies to the router."""
+        self._router.on_replies(decode_replies(data))
+
+    def announce(self, server_id: int, term: int, leader: int, role: int) -> None:
+        """Record which leader a server has announced."""
+        self._router.on_announcement(server_id, term, leader, role)
+
+    def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
+        """Record the members that may answer reads, as the leader has announced them."""
+        self._view.on_readers(term, readers)
+
+    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+        """Record the members that do not answer the leader, as it has announced them."""
+        self._view.on_unheard(term, members)
+
+    def entry(self, ray_host: str) -> Entry:
+        """The address and secret for handles in the Ray cluster. ``ray_host`` is this node's."""
+        assert self._handles is not None
+        address, secret, certificate = self._router.access
+        host, _ = parse_address(address)
+        if is_loopback(host) and not is_loopback(ray_host) and not uses_tls():
+            address = write_host_port(ray_host, self._handles.open_remote(ray_host))
+            self._router.access = address, secret, certificate = address, secret, ""
+        return Entry(address, secret, certificate)
+
+    async def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
+        """Answer a request of the first release's Python handle (``FirstHandleEndpoint``)."""
+        answer = await self._first_handles.ask(what, arguments)
+        if self._audit is not None and what == "run":
+            code, *_ = answer.get("error", ("",))
+            text = bytes(arguments["query"]).decode("utf-8", "replace")
+            AuditTrail(self._audit, "").ran(text, code)
+        return answer
+
+    def leadership(self) -> tuple[int, int]:
+        """The leader's id, or 0, and the term, as this gateway knows them."""
+        return self._view.leader, self._view.term
+
+    def clients(self) -> dict[int, str]:
+        """Addresses of Bolt clients by the numbers of their connections."""
+        return addresses_of(self._router.clients)
+
+    def metadata(self) -> dict[int, bytes]:
+        """The metadata of each client's newest transaction, by connection number."""
+        return metadata_of(self._router.clients)
+
+    def connections(self) -> list[dict[str, Any]]:
+        """What ``dbms.listConnections`` shows of this gateway's clients."""
+        return connections_of(self._router.clients)
+
+    async def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
+        """Send terminated statements to no further server (``cluster/termination.py``)."""
+        return stop_retries(self._router, names, user)
+
+    async def close_connections(self, numbers: list[int]) -> None:
+        """End the connections of some clients at once."""
+        close_clients(self._router.clients, numbers)
+
+    # ----------------------------------------------------------------- inside
+
+    def _meet(self, newcomer: Introduction) -> bool:
+        if not self._router.meet(newcomer):
+            return False
+        if newcomer.kind == "server":
+            self._close_channel(newcomer)
+            local = partial(_note_local, self._view.servers.get(newcomer.server_id))
+            channel = ServerChannel(self.key, newcomer, next(self._streams), self.deliver, local)
+            self._channels[newcomer.server_id] = newcomer, channel
+            if newcomer.server_id == self._home and newcomer.pulse:
+                self._vouch_for(newcomer)
+        return True
+
+    def _vouch_for(self, server: Introduction) -> None:
+        try:
+            pulse = PulseReader(server.pulse, server.pid)
+        except (OSError, ValueError) as error:
+            log.warning("no pulse of the server: a stall may cause an election", error=str(error))
+            return
+        self._background(vouch_for(server, pulse, self._router, server_clock))
+
+    def _close_channel(self, server: Introduction) -> None:
+        """Close the channel to a server that is lost or has been restarted."""
+        _, channel = self._channels.pop(server.server_id, (None, None))
+        if channel is not None:
+            channel.close()
+
+    def _send(self, server: Introduction, data: bytes) -> None:
+        self._channels[server.server_id][1].send(data)
+
+    async def _watch(self, other: Introduction) -> None:
+        """Watch another process, and tell the router as soon as it has ended.
+
+        A broken connection also counts as a loss for the router. But the process may be alive
+        beyond a partition, and nobody will introduce it again, so this keeps looking for it.
+        """
+        while True:
+            try:
+                await other.handle.watch.remote()
+                unavailable = False
+            except Exception as error:
+                unavailable = isinstance(error, ActorUnavailableError)
+                what = "unreachable" if unavailable else "process ended"
+                log.info(what, kind=other.kind, id=other.server_id, error=type(error).__name__)
+            self._router.lose(other)
+            place = other.server_id, other.process
+            if other.kind == "gateway" and place in self._passed_over:
+                await self.introduce([self._passed_over.pop(place)])
+            if other.kind == "server" and self._channels.get(other.server_id, (None,))[0] is other:
+                self._close_channel(other)
+            if not unavailable or not await self._is_found_again(other):
+                return
+            if not self._meet(other):
+                return  # a newer incarnation was introduced meanwhile
+            log.info("reachable", kind=other.kind, id=other.server_id)
+
+    async def _is_found_again(self, other: Introduction) -> bool:
+        """Wait until an unreachable process answers (True), or is known to have ended (False)."""
+        while True:
+            await asyncio.sleep(LOOK_AGAIN_SECONDS)
+            try:
+                return await other.handle.describe.remote() is not None
+            except ActorUnavailableError:
+                continue
+            except Exception as error:
+                log.info(
+                    "process ended", kind=other.kind, id=other.server_id, error=type(error).__name__
+                )
+                return False
+
+    async def _make_administrator(self) -> None:
+        self.notice = await self._frontend.authenticator.make_administrator()
+        if self.notice:
+            log.warning("first administrator", notice=self.notice)
+        elif self._audit is not None and (named := self._bolt.authentication.administrator):
+            event = {"event": "first administrator", "outcome": "done", "user": named[0]}
+            self._audit.note(event)
+
+    def _background(self, work: Any) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _housekeeping(self) -> None:
+        assert self._listener is not None
+        while True:
+            await asyncio.sleep(1.0)
+            self._frontend.sweep(self._listener)
+            try:
+                os.kill(self._supervisor_pid, 0)
+            except ProcessLookupError:
+                os._exit(0)
+            except PermissionError:
+                pass
+
+
+def _note_local(server: Server | None) -> None:
+    """Note that a server runs on the gateway's machine."""
+    if server is not None:
+        server.shares_processors = (os.cpu_count() or 1) < SPREAD_READS_PROCESSORS_MIN

@@ -1,0 +1,173 @@
+"""The mailbox of a Bolt gateway: Ray's threads put what arrives into its event loop, and return.
+
+(An asyncio actor, whose loop Ray owns, costs about twice as much for each call.) Servers call
+``deliver`` with replies and ``announce`` with news of the leadership, both one-way.
+
+The gateway itself is imported where it runs: the command that starts it only needs this class.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+import threading
+from collections.abc import Coroutine
+from typing import Any
+
+import ray
+from ray.util import get_node_ip_address
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.ray_registry import Entry, publish
+
+__all__ = ["GatewayActor"]
+
+
+class GatewayActor:
+    """The Ray actor of a gateway, which forwards each call to the gateway's event loop."""
+
+    def __init__(
+        self,
+        home: int,
+        directory: str,
+        supervisor_pid: int,
+        replication_timeout_ms: int,
+        queries: QuerySettings = DEFAULT_QUERIES,
+        bolt: BoltSettings = DEFAULT_BOLT,
+    ) -> None:
+        from rayft.actors.database.gateway.gateway import Gateway
+
+        self._stopping = threading.Event()
+        self._loop = _new_event_loop()
+        self._gateway = Gateway(
+            home, directory, supervisor_pid, replication_timeout_ms, queries, bolt, self._loop
+        )
+        threading.Thread(target=self._run, name="gateway", daemon=True).start()
+
+    @ray.method(concurrency_group="control")
+    def start(
+        self, host: str, port: int, advertised: str, process: int = 0, first: bool = True
+    ) -> dict[str, Any]:
+        """Start the gateway as ``Gateway.start`` does, and publish its address in Ray."""
+        answer: dict[str, Any] = self._wait(
+            self._gateway.start(host, port, advertised, process, first)
+        )
+        if "refused" not in answer:
+            self._publish(f"{answer['server_id']}-{process}")
+        return answer
+
+    @ray.method(concurrency_group="control")
+    def describe(self) -> dict[str, Any] | None:
+        """The fields of this gateway's ``Introduction``; ``None`` before it has started."""
+        return self._gateway.describe()
+
+    @ray.method(concurrency_group="control")
+    def introduce(self, newcomers: list[Introduction]) -> None:
+        """Introduce servers and other gateways to this gateway."""
+        self._wait(self._gateway.introduce(newcomers))
+
+    @ray.method(concurrency_group="control")
+    def leadership(self) -> tuple[int, int]:
+        """The leader's id, or 0, and the term, as this gateway knows them."""
+        return self._gateway.leadership()
+
+    @ray.method(concurrency_group="control")
+    def notice(self) -> str | None:
+        """The start-up message about the first administrator; ``None`` until it is known."""
+        return self._gateway.notice
+
+    @ray.method(concurrency_group="control")
+    def clients(self) -> dict[int, str]:
+        """The addresses of this gateway's clients, by connection number."""
+        return self._gateway.clients()
+
+    @ray.method(concurrency_group="control")
+    def metadata(self) -> dict[int, bytes]:
+        """The metadata of each client's newest transaction, by connection number."""
+        return self._gateway.metadata()
+
+    @ray.method(concurrency_group="control")
+    def connections(self) -> list[dict[str, Any]]:
+        """The rows of ``dbms.listConnections`` for this gateway's clients."""
+        return self._gateway.connections()
+
+    @ray.method(concurrency_group="control")
+    def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
+        """Send terminated statements to no further server, and say which server has each."""
+        found: dict[str, int] = self._wait(self._gateway.stop_retries(names, user))
+        return found
+
+    @ray.method(concurrency_group="control")
+    def close_connections(self, numbers: list[int]) -> bool:
+        """End the connections of some clients. True tells the caller that the call has arrived."""
+        self._wait(self._gateway.close_connections(numbers))
+        return True
+
+    @ray.method(concurrency_group="control")
+    def stop(self, drain: bool = False) -> None:
+        """Close all connections; with ``drain``, let running requests finish first."""
+        self._wait(self._gateway.stop(drain))
+        self._stopping.set()
+
+    @ray.method(concurrency_group="watch")
+    def watch(self) -> None:
+        """Block until the gateway stops, so that the caller notices its end."""
+        self._stopping.wait()
+
+    # Ray repeats these calls if the connection breaks, since clients wait for them. Duplicates are
+    # harmless.
+    @ray.method(concurrency_group="server", num_returns=0, max_task_retries=-1)
+    def deliver(self, server_id: int, data: bytes) -> None:
+        """Queue a server's message of replies for the gateway."""
+        self._loop.call_soon_threadsafe(self._gateway.deliver, data)
+
+    @ray.method(concurrency_group="server", num_returns=0)
+    def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
+        """Queue a server's announcement of who leads."""
+        self._loop.call_soon_threadsafe(self._gateway.announce, server_id, term, leader, role)
+
+    @ray.method(concurrency_group="server", num_returns=0)
+    def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
+        """Queue the leader's announcement of the members that may answer reads."""
+        self._loop.call_soon_threadsafe(self._gateway.announce_readers, term, readers)
+
+    @ray.method(concurrency_group="server", num_returns=0)
+    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+        """Queue the leader's announcement of the members that do not answer it."""
+        self._loop.call_soon_threadsafe(self._gateway.announce_unheard, term, members)
+
+    @ray.method(concurrency_group="handle")
+    def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:
+        """Answer a request of the first release's Python handle (``FirstHandleEndpoint``)."""
+        answer: dict[str, Any] = self._wait(self._gateway.ask(what, arguments))
+        return answer
+
+    def _publish(self, name: str) -> None:
+        """Publish this gateway's address and secret for programs in the Ray cluster."""
+
+        async def entry() -> Entry:
+            return self._gateway.entry(str(get_node_ip_address()))  # type: ignore[no-untyped-call]
+
+        try:
+            publish(name, self._wait(entry()))
+        except Exception as error:  # Ray's head is away: clients find this gateway by other ways
+            log.warning("not published in the Ray cluster", error=repr(error))
+
+    def _wait(self, work: Coroutine[Any, Any, Any]) -> Any:
+        return asyncio.run_coroutine_threadsafe(work, self._loop).result()
+
+    def _run(self) -> None:
+        asyncio.set_event_loop(self._loop)
+        self._loop.run_forever()
+
+
+def _new_event_loop() -> asyncio.AbstractEventLoop:
+    if sys.platform == "win32":
+        return asyncio.new_event_loop()
+    import uvloop
+
+    loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
+    return loop

@@ -1,0 +1,218 @@
+"""One request of HTTP with a body, and its answer; then the connection ends.
+
+``Exchange`` is the protocol of a socket, and what a handler (``query_api.py``) sees of it: the head
+of the request first, so that a client is known before its body is taken, then the body, then an
+answer in pieces. What HTTP is on the wire is the ``h11`` library's business. Whoever closes the
+connection before the answer is complete does not want it: the handler is cancelled.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from http import HTTPStatus
+from typing import Any, cast
+
+import h11
+
+from rayft.actors.base import limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.gateway.connections.admission import Visitor
+
+__all__ = ["Exchange", "Refused"]
+
+
+class Refused(Exception):
+    """An error response: an HTTP status, with a status code and a message as Neo4j has them."""
+
+    def __init__(
+        self, status: int, code: str, message: str, headers: Mapping[str, str] | None = None
+    ) -> None:
+        super().__init__(message)
+        self.status = status
+        self.code = code
+        self.message = message
+        self.headers = headers or {}
+
+
+class Exchange(asyncio.Protocol):
+    """The asyncio protocol of one HTTP request, and the handler's access to it.
+
+    Args:
+        visitor: the connection's slot in the gateway's admission control.
+        encrypted: whether this is within TLS.
+        handler: answers the request, and may raise ``Refused``.
+    """
+
+    def __init__(
+        self, visitor: Visitor, encrypted: bool, handler: Callable[[Exchange], Awaitable[None]]
+    ) -> None:
+        self.visitor = visitor
+        self.encrypted = encrypted
+        self._handler = handler
+        self._http = h11.Connection(
+            h11.SERVER, max_incomplete_event_size=limits.HTTP_REQUEST_BYTES_MAX
+        )
+        self._arrived = asyncio.Event()
+        self._writable = asyncio.Event()
+        self._writable.set()
+        self._task: asyncio.Task[None] | None = None
+        self.method = self.path = ""
+        self._headers: dict[str, str] = {}
+
+    # ----------------------------------------------------------------- what handlers use
+
+    @property
+    def ends(self) -> dict[str, Any]:
+        """The addresses of both ends of the connection, by asyncio's names for them."""
+        return {name: self._transport.get_extra_info(name) for name in ("peername", "sockname")}
+
+    def header(self, name: str) -> str:
+        """The value of a request header; empty if it is absent, and joined if it is repeated."""
+        return self._headers.get(name.lower(), "")
+
+    async def body(self) -> bytes:
+        """Read the whole request body. Raises ``Refused`` if it is too long or does not arrive."""
+        remedy = "Send the parameters in several requests."
+        return b"".join([piece async for piece in self.pieces(limits.HTTP_BODY_BYTES_MAX, remedy)])
+
+    async def pieces(self, bytes_max: int, remedy: str) -> AsyncIterator[bytes]:
+        """Yield the request body as it arrives. Raises ``Refused`` as ``body`` does."""
+        size = 0
+        if self._http.they_are_waiting_for_100_continue:
+            self._write(h11.InformationalResponse(status_code=100, headers=[]))
+        seconds = limits.HTTP_BODY_SECONDS_MAX * bytes_max / limits.HTTP_BODY_BYTES_MAX
+        deadline = asyncio.get_running_loop().time() + seconds
+        while True:
+            try:
+                async with asyncio.timeout_at(deadline):
+                    event = await self._next()
+            except TimeoutError:
+                late = "The body did not arrive in time."
+                raise Refused(408, "Neo.ClientError.Request.Invalid", late) from None
+            if not isinstance(event, h11.Data):
+                return
+            size += len(event.data)
+            if size > bytes_max:
+                message = f"The body is longer than {bytes_max} bytes. {remedy}"
+                raise Refused(413, "Neo.ClientError.Request.Invalid", message)
+            yield bytes(event.data)
+
+    def start(self, status: int, headers: Mapping[str, str]) -> None:
+        """Send the response's status and headers."""
+        fields = {
+            "Cache-Control": "no-store",
+            "X-Content-Type-Options": "nosniff",
+            **headers,
+            "Connection": "close",
+        }
+        reason = HTTPStatus(status).phrase.encode()
+        self._write(h11.Response(status_code=status, headers=list(fields.items()), reason=reason))
+
+    async def write(self, data: bytes) -> None:
+        """Send a piece of the response's body, and wait while the client does not read."""
+        self._write(h11.Data(data=data))
+        async with asyncio.timeout(limits.CURSOR_IDLE_SECONDS_MAX):
+            await self._writable.wait()
+
+    @property
+    def started(self) -> bool:
+        """Whether the response's status has been sent."""
+        return self._http.our_state not in (h11.IDLE, h11.SEND_RESPONSE)
+
+    # ----------------------------------------------------------------- asyncio.Protocol
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        # uvloop's transports do not derive from asyncio.Transport.
+        self._transport = cast(asyncio.Transport, transport)
+        self._transport.set_write_buffer_limits(high=limits.WRITE_BUFFER_BYTES_MAX)
+        self._task = asyncio.get_running_loop().create_task(self._serve())
+
+    def data_received(self, data: bytes) -> None:
+        if self._http.their_state in (h11.IDLE, h11.SEND_BODY):
+            self._http.receive_data(data)
+            self._transport.pause_reading()  # until the handler wants more
+            self._arrived.set()
+
+    def eof_received(self) -> bool:
+        return False
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        if self._task is not None:
+            self._task.cancel()
+        self.visitor.leave()
+
+    def pause_writing(self) -> None:
+        self._writable.clear()
+
+    def resume_writing(self) -> None:
+        self._writable.set()
+
+    # ----------------------------------------------------------------- inside
+
+    async def _serve(self) -> None:
+        try:
+            try:
+                await self._read_head()
+                await self._handler(self)
+            except h11.RemoteProtocolError as error:
+                status = 431 if error.error_status_hint == 431 else 400
+                raise Refused(status, "Neo.ClientError.Request.Invalid", f"{error}.") from None
+        except Refused as refusal:
+            if not self.started:
+                await self._refuse(refusal)
+        except TimeoutError:
+            self._transport.abort()  # does not read what it asked for
+            return
+        except Exception:
+            log.exception("a request of HTTP failed")
+            self._transport.abort()
+            return
+        await self._close()
+
+    async def _read_head(self) -> None:
+        request = await self._next()
+        if not isinstance(request, h11.Request):
+            raise Refused(400, "Neo.ClientError.Request.Invalid", "This is no request of HTTP.")
+        self.method = request.method.decode("ascii")
+        self.path = request.target.decode("ascii", "replace").partition("?")[0]
+        for name, value in request.headers:
+            key, text = name.decode("ascii"), value.decode("latin-1")
+            self._headers[key] = f"{self._headers[key]}, {text}" if key in self._headers else text
+
+    async def _next(self) -> Any:
+        """Wait for the next HTTP event that h11 parses from the connection."""
+        while (event := self._http.next_event()) is h11.NEED_DATA:
+            self._arrived.clear()
+            self._transport.resume_reading()
+            await self._arrived.wait()
+        if isinstance(event, h11.EndOfMessage):
+            self._transport.resume_reading()  # to notice when the client leaves
+        return event
+
+    async def _refuse(self, refusal: Refused) -> None:
+        document = {"errors": [{"code": refusal.code, "message": refusal.message}]}
+        text = json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
+        headers = {"Content-Type": "application/json", **refusal.headers}
+        self.start(refusal.status, {**headers, "Content-Length": str(len(text))})
+        await self.write(text)
+
+    async def _close(self) -> None:
+        """Finish the response, and drain the request so that closing does not lose the response."""
+        if self._http.our_state is h11.SEND_BODY:
+            self._write(h11.EndOfMessage())
+        try:
+            async with asyncio.timeout(limits.CLOSE_SECONDS_MAX):
+                while self._http.their_state is h11.SEND_BODY:
+                    await self._next()
+        except (TimeoutError, h11.RemoteProtocolError):
+            pass
+        self._transport.close()
+        await asyncio.sleep(limits.CURSOR_IDLE_SECONDS_MAX)  # the socket's end cancels this
+        self._transport.abort()
+
+    def _write(self, event: Any) -> None:
+        data = self._http.send(event)
+        if data:
+            self._transport.write(data)

@@ -1,0 +1,290 @@
+"""Neo4j's Query API: Cypher by ``POST /db/{name}/query/v2``, for programs without a driver.
+
+Each request is a Bolt client of its own (``bolt_client.py``) for as long as it takes. An explicit
+transaction keeps its client until it ends, and each request to it must come from the user
+who began it. Whoever may not log on hears of nothing else, and his body is not looked at.
+
+Browsers let any page send requests to any address. So a page may only ask if it comes from here
+(``origins.py``), the body must say that it is JSON, and no answer allows other sites to read it.
+
+Source: https://neo4j.com/docs/query-api/current/.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import re
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import Any
+from urllib.parse import unquote
+
+from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol
+from rayft.actors.database.gateway.http.answers import (
+    PLAIN_JSON,
+    Document,
+    Lines,
+    answer_form,
+    is_typed,
+    summary_of,
+)
+from rayft.actors.database.gateway.http.bolt_client import BoltClient, BoltFailure
+from rayft.actors.database.gateway.http.exchange import Exchange, Refused
+from rayft.actors.database.gateway.http.open_transactions import OpenTransaction, OpenTransactions
+from rayft.actors.database.gateway.http.origins import Origins
+from rayft.actors.database.gateway.http.query_body import QueryBody, read_body
+from rayft.actors.database.gateway.http.uploads import Uploads
+from rayft.bolt import status as codes
+
+__all__ = ["QueryApi"]
+
+_PATH = re.compile(r"/db/([^/]+)/(?:(import)|query/v2(?:(/tx)(?:/([^/]+)(/commit)?)?)?)/?")
+# It changes nothing, and is refused to whoever may not write.
+_EMPTY_WRITE = "UNWIND [] AS nothing CREATE ()"
+_AGENT_CHARS_MAX = 200
+# A longer body is read in a thread, so that other clients of this gateway do not wait for it.
+_ASIDE_BYTES = 64 * 1024
+
+
+class QueryApi:
+    """Answers the requests of the Query API. It belongs to a gateway's event loop.
+
+    ``new_session`` makes a Bolt session for a connection. ``origins`` decides which web pages may
+    ask.
+    """
+
+    def __init__(self, new_session: Callable[[Visitor], BoltProtocol], origins: Origins) -> None:
+        self._new_session = new_session
+        self._origins = origins
+        self._uploads = Uploads()
+        self._transactions = OpenTransactions()
+
+    async def answer(self, exchange: Exchange) -> None:
+        """Route and answer one HTTP request. Raises ``Refused`` for an error response."""
+        path = _PATH.fullmatch(exchange.path)
+        if path is None:
+            raise _invalid(
+                404,
+                "There is nothing here. Queries go to /db/neo4j/query/v2.",
+            )
+        database, is_upload, explicit, transaction_id, commits = path.groups()
+        rolls_back = exchange.method == "DELETE" and transaction_id and not commits
+        if exchange.method != "POST" and not rolls_back:
+            raise _invalid(405, f"{exchange.method} is not possible here. Use POST.")
+        if reason := self._origins.refusal(exchange.header("Origin"), exchange.header("Host")):
+            raise Refused(403, codes.FORBIDDEN, reason)
+        client = await self._log_on(exchange)
+        if is_upload:
+            await self._upload(client, exchange, unquote(database))
+            return
+        kept = False
+        try:
+            answer = _Answer(exchange, await _read(exchange, unquote(database)))
+            if explicit:
+                end = answer.roll_back if rolls_back else answer.commit if commits else None
+                kept = await self._use(client, transaction_id, answer, end)
+            else:
+                await answer.autocommit(client)
+        except BoltFailure as failure:
+            await answer.fail(failure)
+        finally:
+            if not kept:
+                client.close()
+
+    async def _upload(self, client: BoltClient, exchange: Exchange, database: str) -> None:
+        try:
+            await client.run(_EMPTY_WRITE, QueryBody().parameters, {"db": database})
+        except BoltFailure as failure:
+            raise _refused(failure) from None
+        finally:
+            client.close()
+        await self._uploads.answer(exchange, database, _token(exchange.header("Authorization")))
+
+    async def _use(
+        self,
+        client: BoltClient,
+        transaction_id: str | None,
+        answer: _Answer,
+        end: Callable[[BoltClient], Awaitable[None]] | None,
+    ) -> bool:
+        """Run one request in an explicit transaction, which stays open unless ``end`` is given.
+
+        A failure also ends the transaction. Without an id, a transaction is begun on ``client``.
+        Returns whether ``client`` is still needed.
+        """
+        database = answer.query.transaction["db"]
+        if transaction_id is None:
+            opened = self._transactions.add(client, database)
+        else:
+            opened = self._transactions.take(transaction_id, client, database)
+        try:
+            if transaction_id is None:
+                await client.begin(answer.query.transaction)
+                answer.begins = True
+            if end is None:
+                await answer.go_on(opened)
+            else:
+                await end(opened.client)
+        except BaseException:
+            self._transactions.end(opened)
+            raise
+        if end is None:
+            self._transactions.give_back(opened)
+        else:
+            self._transactions.end(opened)
+        return end is None and opened.client is client
+
+    async def _log_on(self, exchange: Exchange) -> BoltClient:
+        """Open a Bolt session with a request's credentials. Raises ``Refused`` if that fails."""
+        client = BoltClient(self._new_session(exchange.visitor), exchange.ends)
+        agent = exchange.header("User-Agent")[:_AGENT_CHARS_MAX]
+        try:
+            await client.log_on(_token(exchange.header("Authorization")), f"HTTP {agent}".strip())
+        except BaseException as error:
+            client.close()
+            if isinstance(error, BoltFailure):
+                raise _refused(error) from None
+            raise
+        return client
+
+
+class _Answer:
+    """Runs the query of one request, and writes the response."""
+
+    def __init__(self, exchange: Exchange, query: QueryBody) -> None:
+        self.exchange = exchange
+        self.query = query
+        self.begins = False  # the request begins an explicit transaction
+        self._form = _form(exchange)
+
+    async def autocommit(self, client: BoltClient) -> None:
+        """Run the query in a transaction of its own."""
+        if not self.query.statement:
+            raise _invalid(400, "The body has no statement.")
+        await self._end(await self._result(client, self.query.transaction))
+
+    async def go_on(self, opened: OpenTransaction) -> None:
+        """Run the query in an open transaction. A request without a query only keeps it open."""
+        summary = await self._result(opened.client, {})
+        await self._end({**summary, "transaction": opened.described()})
+
+    async def commit(self, client: BoltClient) -> None:
+        """Run the last query of a transaction, if there is one, and commit."""
+        summary = await self._result(client, {})
+        await self._end({**summary, "bookmarks": [await client.commit()]})
+
+    async def roll_back(self, client: BoltClient) -> None:
+        await client.rollback()
+        self.exchange.start(200, {"Content-Length": "0"})
+
+    async def fail(self, failure: BoltFailure) -> None:
+        """Report a failure: by the HTTP status, or after the rows if some have been sent."""
+        if not self.exchange.started:
+            raise _refused(failure)
+        errors = [{"code": failure.code, "message": failure.message}]
+        await self.exchange.write(self._form.failure(errors))
+
+    async def _result(self, client: BoltClient, extra: dict[str, Any]) -> dict[str, Any]:
+        """Run the query if there is one, write its rows, and return its summary."""
+        if not self.query.statement:
+            return {}
+        try:
+            fields = await client.run(self.query.statement, self.query.parameters, extra)
+        except BoltFailure as failure:
+            if not (self.begins and self.query.implicit and failure.code == _NEEDS_AUTOCOMMIT):
+                raise
+            return await self._result_in_batches(client)
+        batches = client.rows()
+        # If the query fails before its first rows, the status can still say so.
+        first: list[list[Any]] = await anext(batches, [])
+        self._start()
+        await self.exchange.write(self._form.head(fields) + self._form.rows(first))
+        async for rows in batches:
+            await self.exchange.write(self._form.rows(rows))
+        return summary_of(client.summary, counters=self.query.counters)
+
+    async def _result_in_batches(self, client: BoltClient) -> dict[str, Any]:
+        """Run a first statement with CALL IN TRANSACTIONS, then begin the transaction anew."""
+        self.begins = False
+        await client.reset()
+        summary = await self._result(client, self.query.transaction)
+        await client.begin(self.query.transaction)
+        return summary
+
+    async def _end(self, summary: dict[str, Any]) -> None:
+        if not self.exchange.started:
+            self._start()
+        await self.exchange.write(self._form.end(summary))
+
+    def _start(self) -> None:
+        self.exchange.start(202, {"Content-Type": self._form.media_type})
+
+
+async def _read(exchange: Exchange, database: str) -> QueryBody:
+    """Read and parse a request's JSON body. Raises ``Refused`` if it is not valid."""
+    media_type = exchange.header("Content-Type").partition(";")[0].strip().lower()
+    body = await exchange.body()
+    if not body:
+        return QueryBody(transaction={"db": database})
+    if media_type != PLAIN_JSON and not is_typed(media_type):
+        raise _invalid(415, f"Send the body as JSON, with the header Content-Type: {PLAIN_JSON}.")
+    read = partial(read_body, body, typed=is_typed(media_type), database=database)
+    return await asyncio.to_thread(read) if len(body) > _ASIDE_BYTES else read()
+
+
+def _form(exchange: Exchange) -> Document | Lines:
+    form = answer_form(exchange.header("Accept"))
+    if form is None:
+        raise _invalid(406, f"Answers are JSON. Send the header Accept: {PLAIN_JSON}.")
+    return form
+
+
+def _token(authorization: str) -> dict[str, str]:
+    """Convert an ``Authorization`` header (RFC 7617, RFC 6750) to a Bolt token."""
+    if not authorization:
+        return {"scheme": "none"}
+    scheme, _, encoded = authorization.partition(" ")
+    try:
+        text = base64.b64decode(encoded.strip(), validate=True).decode()
+    except ValueError:
+        text = ""
+    name, colon, password = text.partition(":")
+    if scheme.lower() == "bearer" and encoded.strip():  # Neo4j's clients send it in base64
+        return {"scheme": "bearer", "credentials": text or encoded.strip()}
+    if scheme.lower() != "basic" or not colon:
+        raise Refused(
+            401,
+            codes.REQUEST_INVALID_FORMAT,
+            "The Authorization header cannot be read. It is: Basic, a blank, and name:password in "
+            "base64.",
+            _CHALLENGE,
+        )
+    return {"scheme": "basic", "principal": name, "credentials": password}
+
+
+# The refusal of CALL { ... } IN TRANSACTIONS in an explicit transaction.
+_NEEDS_AUTOCOMMIT = "Neo.DatabaseError.Transaction.TransactionStartFailed"
+_CHALLENGE = {"WWW-Authenticate": 'Basic realm="Rayft"'}
+
+# By the beginning of a code; the first that fits counts.
+_STATUSES = (
+    (codes.UNAUTHORIZED, 401),
+    (codes.TOKEN_EXPIRED, 401),
+    (codes.AUTHENTICATION_RATE_LIMIT, 429),
+    ("Neo.ClientError.Security.", 403),
+    (codes.DATABASE_NOT_FOUND, 404),
+    ("Neo.ClientError.", 400),
+    ("Neo.TransientError.", 503),
+    ("", 500),
+)
+
+
+def _refused(failure: BoltFailure) -> Refused:
+    status = next(status for beginning, status in _STATUSES if failure.code.startswith(beginning))
+    return Refused(status, failure.code, failure.message, _CHALLENGE if status == 401 else None)
+
+
+def _invalid(status: int, message: str) -> Refused:
+    return Refused(status, codes.REQUEST_INVALID, message)

@@ -1,0 +1,272 @@
+"""The audit log: who logged on, who changed users, servers or the schema, and what was refused.
+
+One JSON object a line, in ``log/audit.log`` of the server's data directory. An ``AuditTrail`` sees
+each request of one connection after it was answered, and knows which ones belong into the log. What
+was done within an explicit transaction is written when that ends, with what became of it.
+
+No password gets in. The text of a statement is written only if it has no mistake, since
+a password without its quotes makes a statement wrong. Strings are masked in queries and in commands
+about users, and parameters appear by name. Of a wrong statement, the first keywords are written.
+
+Programs log on many times a second, and repeat what they may not do. Of such events the first is
+written at once, and how many were like it after a minute.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from rayft.actors.base.logs import event_file
+from rayft.actors.database.auth.users import NAME_CHARS_MAX
+from rayft.actors.database.statements.classification import (
+    Invalid,
+    ProcedureCalls,
+    QueryWithTables,
+    classify,
+    rules_of,
+)
+from rayft.bolt import status as codes
+from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Route, Run
+from rayft.graph.cypher.masking import masked_text
+from rayft.graph.cypher.parser.commands.grammar import opening
+from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax.commands import (
+    BackupDatabase,
+    Command,
+    RestoreDatabase,
+    TerminateTransactions,
+    TransactionControl,
+)
+from rayft.graph.errors import CypherError
+
+__all__ = ["AuditLog", "AuditTrail", "open_audit_log", "statement_text"]
+
+# Ten old files of 10 MiB: some 400,000 events.
+FILES_KEPT = 10
+TEXT_CHARS_MAX = 2_000
+REPEATS_SECONDS = 60.0
+# Events whose repetitions are counted; those beyond are all written.
+REPEATS_MAX = 1_000
+# Of one transaction; those beyond are written at once.
+HELD_MAX = 1_000
+
+_SCHEMA_WORDS = ("INDEX", "INDEXES", "CONSTRAINT", "CONSTRAINTS")
+# The parser reads calls of these as CREATE VECTOR INDEX.
+_INDEX_PROCEDURES = {
+    f"db.index.vector.create{entity}index".lower(): f"CALL db.index.vector.create{entity}Index"
+    for entity in ("Node", "Relationship")
+}
+# These may stand anywhere in a query.
+_SCHEMA_PROCEDURES = (
+    "apoc.schema.assert",
+    "schema.assert",
+    "db.createIndex",
+    "db.createNodeKey",
+    "db.createUniquePropertyConstraint",
+)
+_LOG = "BACKUP LOG"
+# The commands that work on the database of their session. The others name theirs, or need none.
+_OF_A_GRAPH = (BackupDatabase, RestoreDatabase, ProcedureCalls)
+
+
+class AuditLog:
+    """A gateway's audit log, which counts repeated events. It belongs to the event loop.
+
+    ``write`` is called with each event as it is to appear in the file.
+    """
+
+    def __init__(
+        self, write: Callable[[dict[str, Any]], None], clock: Callable[[], float] = time.monotonic
+    ) -> None:
+        self._write = write
+        self._clock = clock
+        self._repeats: dict[tuple[str, ...], tuple[float, int]] = {}  # since when, how many more
+
+    def note(self, event: Mapping[str, str], *, repeats: bool = False) -> None:
+        """Write an event; empty fields are left out.
+
+        With ``repeats``, further identical events are only counted for a while.
+        """
+        shown = {name: value for name, value in event.items() if value}
+        if repeats:
+            key = tuple(part for item in shown.items() for part in item)
+            if key in self._repeats:
+                since, count = self._repeats[key]
+                self._repeats[key] = since, count + 1
+                return
+            if len(self._repeats) < REPEATS_MAX:
+                self._repeats[key] = self._clock(), 0
+        self._write(shown)
+
+    def logged_on(self, host: str, user: str, code: str = "") -> None:
+        """Record a login, or its failure with ``code``.
+
+        ``user`` is empty if there is no such user.
+        """
+        event = {"event": "log on", "outcome": _outcome(code), "code": code, "user": user}
+        self.note({**event, "address": host}, repeats=True)
+
+    def sweep(self, *, all_of_them: bool = False) -> None:
+        """Write the counts of repeated events that are due.
+
+        Call this every second, and at the end.
+        """
+        now = self._clock()
+        for key, (since, count) in list(self._repeats.items()):
+            if all_of_them or now - since >= REPEATS_SECONDS:
+                del self._repeats[key]
+                if count:
+                    again = dict(zip(key[::2], key[1::2], strict=True))
+                    self._write({**again, "repeated": count, "seconds": round(now - since)})
+
+
+def open_audit_log(path: Path, server_id: int) -> AuditLog:
+    """Open an audit log that writes to a rotating file."""
+    return AuditLog(event_file(path, server_id, FILES_KEPT))
+
+
+class AuditTrail:
+    """Turns one connection's requests into audit events.
+
+    ``address`` is the client's, and empty for programs on this host. ``impersonated`` is the user
+    as whom the next request that is recorded has run.
+    """
+
+    def __init__(self, log: AuditLog, address: str) -> None:
+        self.impersonated = ""
+        self._log = log
+        self._address = address or "local"
+        self._host = address.rpartition(":")[0] or "local"
+        self._inside = False  # an explicit transaction
+        self._held: list[dict[str, str]] = []
+        self._archives = False  # an archive of the log is kept over this connection
+
+    def answered(self, request: Any, code: str = "", user: str = "", database: str = "") -> None:
+        """Record a request that was answered; ``code`` is that of its failure, or empty.
+
+        ``user`` is who sent it, or who failed to log on if there is such a user. ``database`` is
+        that of a statement, if it is known.
+        """
+        if self.impersonated and _shows_impersonation(request, code):
+            event = {"event": "impersonate", "outcome": _outcome(code), "code": code, "user": user}
+            names = {"impersonated": self.impersonated[:NAME_CHARS_MAX], "address": self._host}
+            self._log.note(event | names, repeats=True)
+        match request:
+            case Hello(auth=None):
+                return
+            case Hello() | Logon():
+                self._log.logged_on(self._host, user, code)
+            case Run():
+                self.ran(request.query, code, user, database)
+            case Begin():
+                self._inside = not code
+            case Commit():
+                self._end(_outcome(code), code)
+            case Rollback() | Reset() | Logoff():
+                self._end("rolled back")
+        if code:
+            self._end("rolled back")
+
+    def closed(self) -> None:
+        """Record that the connection has closed, which rolls its transaction back."""
+        self._end("rolled back")
+
+    def ran(self, text: str, code: str, user: str = "", database: str = "") -> None:
+        """Record a statement that was answered, if it is of a kind that is audited."""
+        command = classify(text)
+        if command and isinstance(command.action, QueryWithTables):
+            command = None
+        if command and isinstance(command.action, TransactionControl):
+            keyword = command.action.keyword
+            self._inside = keyword == "BEGIN" and not code
+            if keyword != "BEGIN":
+                self._end(_outcome(code) if keyword == "COMMIT" else "rolled back", code)
+            return
+        statement = _command_event(command) if command else _schema_event(text)
+        refused = code.startswith("Neo.ClientError.Security.")
+        if not statement and not refused:
+            return
+        if statement == _LOG and not code:
+            if self._archives:  # each few seconds
+                return
+            self._archives = True
+        event = {
+            "event": statement or (command and command.name) or "query",
+            "outcome": _outcome(code),
+            "code": code,
+            "user": user,
+            "impersonated": self.impersonated[:NAME_CHARS_MAX],
+            "database": database if not command or isinstance(command.action, _OF_A_GRAPH) else "",
+        }
+        if not code or (refused and statement):
+            harmless = bool(command and command.name and not command.secret)  # no call, no query
+            event["statement"] = statement_text(text, show_strings=harmless)
+        if self._inside and not code and len(self._held) < HELD_MAX:
+            self._held.append(event)
+        elif refused:
+            self._log.note({**event, "address": self._host}, repeats=True)
+        else:
+            self._log.note({**event, "address": self._address})
+
+    def _end(self, outcome: str, code: str = "") -> None:
+        """Write the events that were held for a transaction, with the transaction's outcome."""
+        held, self._held, self._inside = self._held, [], False
+        for event in held:
+            ended = {"outcome": outcome, "code": code, "address": self._address}
+            self._log.note({**event, **ended})
+
+
+def _shows_impersonation(request: Any, code: str) -> bool:
+    """Whether a statement has run as another user, or that was refused before any statement."""
+    if isinstance(request, Run):
+        return not code
+    return isinstance(request, Begin | Route) and code == codes.FORBIDDEN
+
+
+def _outcome(code: str) -> str:
+    if not code:
+        return "done"
+    if code == codes.COMMIT_OUTCOME_UNKNOWN:
+        return "unknown"
+    return "refused" if code.startswith("Neo.ClientError.Security.") else "failed"
+
+
+def _command_event(command: Command) -> str:
+    """The name of a command's audit event; empty if the command is not audited."""
+    if isinstance(command.action, Invalid):
+        return "" if command.name.startswith("SHOW") else command.name
+    if isinstance(command.action, TerminateTransactions) and command.mode is Mode.EXPLAIN:
+        return ""
+    return next((rule.event or command.name for rule in rules_of(command) if rule.audited), "")
+
+
+def _schema_event(text: str) -> str:
+    """The name of a query's audit event if it changes the schema; otherwise empty."""
+    lower = text.lower()
+    if "index" in lower or "constraint" in lower:
+        start = opening(text)
+        if start.explained:
+            return ""
+        if start.procedure in _INDEX_PROCEDURES:
+            return _INDEX_PROCEDURES[start.procedure]
+        for count, word in enumerate(start.words[:5], 1):
+            if word in _SCHEMA_WORDS and start.words[0] in ("CREATE", "DROP"):
+                return " ".join(start.words[:count])
+    if not any(name.rpartition(".")[2] in text for name in _SCHEMA_PROCEDURES):
+        return ""
+    try:  # the name counts in a string, too, since a procedure may run that
+        joined = "".join(tokenize(text).values)
+    except CypherError:
+        return ""
+    return next((f"CALL {n}" for n in _SCHEMA_PROCEDURES if n in joined), "")
+
+
+def statement_text(text: str, *, show_strings: bool = False) -> str:
+    """Format a valid statement for the audit log: on one line, without comments and strings."""
+    if len(text) > TEXT_CHARS_MAX:
+        return ""
+    return masked_text(text, {} if show_strings else {"STRING": "'***'"})

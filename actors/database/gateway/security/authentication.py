@@ -1,0 +1,378 @@
+"""Authenticates Bolt clients: the gateway's side of HELLO, LOGON and LOGOFF.
+
+``tokens.py`` checks tokens; this module checks passwords.
+
+The password never leaves the gateway. Its own server says at once what it knows of the user (the
+hash among it), whether anybody leads or not, and the gateway compares. Only if that fails the
+leader is asked, because a follower may not have heard of a new user or password yet; a server that
+has just started, and knows that it lacks something, is not believed when it says no.
+
+Hashing is slow on purpose, and a driver opens many connections with the same credentials. So what
+has been proven once is remembered, as a fast keyed digest with a key that dies with this process.
+It belongs to the login (``users.py``), which a new password ends.
+
+Wrong passwords are counted by user and address together, so that nobody can shut a user out from
+elsewhere, and by address alone, with more patience, for those who try one name after the other.
+Three mistakes are free; from then on each doubles the wait. The table is bounded: who has been
+quiet for longest is forgotten first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import hmac
+import secrets
+import time
+from collections import OrderedDict
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, fields
+from typing import TYPE_CHECKING, Any
+
+from rayft.actors.base.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
+from rayft.actors.base.logs import log
+from rayft.actors.database.auth.authentication_settings import (
+    NO_AUTHENTICATION,
+    AuthenticationSettings,
+    OidcSettings,
+)
+from rayft.actors.database.auth.password_worker import matches_aside
+from rayft.actors.database.auth.passwords import NO_PASSWORD, PASSWORD_BYTES_MAX
+from rayft.actors.database.auth.user_changes import FirstAdministrator, change_record
+from rayft.actors.database.gateway.cluster.caller import Caller
+from rayft.actors.database.gateway.cluster.client import CLUSTER, Login
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.connections.admission import address_key
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.rpc.requests import ChangeUsers, Identify, ShowUsers, StateRequest
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
+
+if TYPE_CHECKING:
+    from rayft.actors.database.gateway.security.tokens import TokenVerifier
+
+__all__ = ["NOT_NEEDED", "NO_ADMINISTRATOR", "Authenticator", "LoginFailures", "LoginRefused"]
+
+
+_PACKER = Packer()
+
+# Credentials that are remembered; each takes some 200 bytes.
+PROVEN_MAX = 10_000
+# Clients whose passwords wait for being hashed: the last of them waits half a minute.
+WAITING_MAX = 100
+# How long a leader may take to confirm a "no" before the own server's is taken for final.
+CONFIRM_SECONDS = 3.0
+# A new cluster gets its first administrator a moment after its first leader.
+FIRST_USER_SECONDS = 10.0
+RETRY_SECONDS = 0.2
+
+WRONG = "The user or the password is wrong, or the user is suspended."
+NO_USERS = (
+    "This cluster has no users yet. Start a server with --auth_administrator_file, or create the "
+    "first user from Python: see docs/guides/users.md."
+)
+
+# What the operator is told at the start, by the command and in the gateway's log.
+NO_ADMINISTRATOR = (
+    "this cluster has no administrator who can log on: stop this command, and start it again with "
+    "--auth_administrator_file=FILE. The file has one line, name:password"
+)
+NOT_NEEDED = (
+    "the cluster already has an administrator, so the one given to this command was ignored. No "
+    "user or password was changed"
+)
+
+
+class LoginRefused(RequestFailed):
+    """A login was refused. ``user`` is empty for an unknown name, which may be a password."""
+
+    def __init__(self, code: str, message: str, user: str = "") -> None:
+        super().__init__(code, message)
+        self.user = user
+
+
+@dataclass(frozen=True, slots=True)
+class _Identity:
+    """A server's answer to the look-up of a user name (``user_registry.identity``)."""
+
+    password: str | None
+    login: int
+    suspended: bool
+    current: bool
+    users: int
+
+
+class Authenticator:
+    """Checks the credentials of a gateway's clients. It belongs to the event loop."""
+
+    def __init__(
+        self,
+        router: Router,
+        settings: AuthenticationSettings = NO_AUTHENTICATION,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._caller = Caller(router)
+        self._view = router.view
+        self._settings = settings
+        self._clock = clock
+        self._failures = LoginFailures(clock)
+        self._key = secrets.token_bytes(32)
+        self._proven: OrderedDict[int, bytes] = OrderedDict()  # by login
+        self._turn = asyncio.Lock()  # one password at a time
+        self._waiting = 0
+        self._tokens: TokenVerifier | None = None
+        if settings.oidc is not None:
+            from rayft.actors.database.gateway.security import tokens  # only then is PyJWT loaded
+
+            self._tokens = tokens.TokenVerifier(
+                OidcSettings(**settings.oidc), self._view.clock, self._role_names
+            )
+
+    async def log_on(self, token: Mapping[str, Any], host: str) -> Login:
+        """Check the token of a client at ``host``, and return its login.
+
+        Raises:
+            RequestFailed: the credentials are wrong.
+            NotDone: no server can verify them at the moment.
+        """
+        scheme = token.get("scheme", "none")
+        if scheme == "bearer" and self._tokens is not None:
+            return await self._tokens.log_on(token.get("credentials"))
+        if scheme not in ("basic", "none"):
+            raise _refused(
+                f"The authentication scheme {scheme!r:.40} is not supported here: use 'basic' "
+                "with a user name and a password. Tokens ('bearer') need --auth_oidc_issuer."
+            )
+        if not self._settings.enabled:
+            return CLUSTER
+        name, password = token.get("principal"), token.get("credentials")
+        if scheme == "none" or not isinstance(name, str) or not isinstance(password, str):
+            raise _refused("This server requires a user name and a password (scheme 'basic').")
+        if len(password) > PASSWORD_BYTES_MAX:
+            raise _refused(WRONG)
+        identity = await self._prove(name, password, host)
+        return Login(identity.login, name)
+
+    async def _prove(self, name: str, password: str, host: str) -> _Identity:
+        identity = await self._identify(name)
+        if self._is_proven(identity, password):
+            return identity
+        if self._waiting >= WAITING_MAX:
+            raise Overloaded(
+                f"{WAITING_MAX} clients are already waiting for their passwords to be checked. "
+                "Try again."
+            )
+        self._waiting += 1
+        try:
+            async with self._turn:
+                return await self._prove_slowly(identity, name, password, host)
+        finally:
+            self._waiting -= 1
+
+    async def _prove_slowly(
+        self, identity: _Identity, name: str, password: str, host: str
+    ) -> _Identity:
+        wait = self._failures.wait(name, host)
+        if wait > 0:
+            raise LoginRefused(
+                codes.AUTHENTICATION_RATE_LIMIT,
+                f"Too many wrong passwords. Try again in {wait:.0f} s or later.",
+                name if identity.password else "",
+            )
+        if self._is_proven(identity, password):  # by a connection that came with it
+            return identity
+        if not await self._matches(identity, password):
+            newer = await self._confirm(name, identity)
+            same = (newer.login, newer.password) == (identity.login, identity.password)
+            identity = newer
+            if same or not await self._matches(newer, password):
+                self._failures.note(name, host)
+                who = name if newer.password else ""
+                log.warning("wrong user or password", user=who or "(unknown)", host=host)
+                raise _refused(WRONG if newer.users else NO_USERS, who)
+        self._failures.forgive(name, host)
+        return identity
+
+    # ----------------------------------------------------------------- passwords
+
+    def _digest(self, identity: _Identity, password: str) -> bytes:
+        data = identity.login.to_bytes(8) + password.encode("utf-8", "surrogatepass")
+        return hashlib.blake2b(data, key=self._key).digest()
+
+    def _is_proven(self, identity: _Identity, password: str) -> bool:
+        known = self._proven.get(identity.login)
+        return (
+            known is not None
+            and not identity.suspended
+            and hmac.compare_digest(known, self._digest(identity, password))
+        )
+
+    async def _matches(self, identity: _Identity, password: str) -> bool:
+        """Check a password against a user's hash. An unknown user takes just as long."""
+        right = await matches_aside(password, identity.password or NO_PASSWORD)
+        if not right or identity.password is None or identity.suspended:
+            return False
+        self._proven[identity.login] = self._digest(identity, password)
+        while len(self._proven) > PROVEN_MAX:
+            self._proven.popitem(last=False)
+        return True
+
+    # ----------------------------------------------------------------- servers
+
+    async def _identify(self, name: str) -> _Identity:
+        """Look a user up on the home server, or on any other if that does not answer."""
+        deadline = self._clock() + FIRST_USER_SECONDS
+        while True:
+            for server in sorted(self._view.servers, key=lambda i: (i != self._view.home, i)):
+                found = await self._ask(server, name)
+                # With tokens, a cluster may never have a user with a password.
+                settled = self._tokens is not None and self._settings.administrator is None
+                if found is not None and (found.users or settled or self._clock() > deadline):
+                    return found
+                if found is not None:
+                    break
+            if self._clock() > deadline:
+                raise NotLeader("No server answers, so nobody can log on. Try again.")
+            await asyncio.sleep(RETRY_SECONDS)
+
+    async def _ask(self, server: int, name: str) -> _Identity | None:
+        try:
+            return _identity(await self._caller.ask(server, Identify(name=name, read_only=True)))
+        except (ServerLost, TimeoutError, GraphError):
+            return None
+
+    async def _role_names(self) -> set[str] | None:
+        try:
+            request = ShowUsers(wanted="roles", read_only=True)
+            return set((await self._caller.ask(self._view.home, request))["roles"])
+        except (ServerLost, TimeoutError, GraphError):
+            return None
+
+    async def _confirm(self, name: str, known: _Identity) -> _Identity:
+        """Look a user up on the leader; fall back on ``known`` if that is current enough."""
+        try:
+            if self._view.leader or not known.current:
+                async with asyncio.timeout(CONFIRM_SECONDS):
+                    return _identity(await self._caller.read(Identify(name=name)))
+        except (NotDone, TimeoutError, GraphError):
+            pass
+        if not known.current:
+            raise NotLeader(
+                "This server has just started and does not know all users yet, and there is no "
+                "leader to ask. Try again."
+            )
+        return known
+
+    # ----------------------------------------------------------------- the first administrator
+
+    async def make_administrator(self) -> str:
+        """Give a cluster without an administrator the one that the operator has named, if any.
+
+        Every gateway tries this at each start, and the leader accepts only the first attempt.
+        Returns, once that is decided, a sentence for the operator or an empty string.
+        """
+        if not self._settings.enabled:
+            return ""
+        named = self._settings.administrator
+        if named is not None and (refusal := await self._offer(FirstAdministrator(*named))):
+            return f"no administrator was created: {refusal}"
+        users = await self._ask_until_answered(ShowUsers())
+        if not any("admin" in user["roles"] and not user["suspended"] for user in users):
+            # The role admin is not the only way to be one. Servers of earlier releases do not say.
+            anybody = await self._ask_until_answered(Identify(name=""))
+            if not anybody.get("administered") and self._tokens is None:
+                return NO_ADMINISTRATOR
+        if named is None:
+            return ""
+        # Each start hashes the password anew, so the same hash is there only if this start made it.
+        found = await self._ask_until_answered(Identify(name=named[0]))
+        return "" if found["password"] == named[1] else NOT_NEEDED
+
+    async def _offer(self, change: FirstAdministrator) -> str:
+        """Ask the leader to create the first administrator; return its refusal, or ""."""
+        request = ChangeUsers(change=_PACKER.pack(change_record(change)))
+        while True:
+            try:
+                await self._caller.write(request)
+                return ""
+            except (NotDone, OutcomeUnknown):
+                pass
+            except GraphError as error:
+                if not error.code.startswith("Neo.TransientError."):  # as they are amid an upgrade
+                    return error.message
+            await asyncio.sleep(RETRY_SECONDS)
+
+    async def _ask_until_answered(self, request: StateRequest) -> Any:
+        """Send a read to the leader, and retry until it is answered."""
+        while True:
+            try:
+                return await self._caller.read(request)
+            except (NotDone, GraphError):
+                await asyncio.sleep(RETRY_SECONDS)
+
+
+def _identity(found: dict[str, Any]) -> _Identity:
+    return _Identity(*(found[column.name] for column in fields(_Identity)))
+
+
+def _refused(message: str, user: str = "") -> LoginRefused:
+    return LoginRefused(codes.UNAUTHORIZED, message, user)
+
+
+# Wrong passwords, and how long their senders must wait.
+
+FREE_BY_USER = 3
+FREE_BY_ADDRESS = 30
+WAIT_SECONDS_MIN = 1.0
+WAIT_SECONDS_MAX = 60.0
+# After so long without a mistake all is forgiven.
+FORGET_SECONDS = 600.0
+ENTRIES_MAX = 10_000
+
+
+@dataclass(slots=True)
+class _Record:
+    count: int = 0
+    last: float = 0.0
+    until: float = 0.0
+
+
+class LoginFailures:
+    """Counts wrong passwords, and delays further logins. ``clock`` is monotonic."""
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self._records: OrderedDict[tuple[str, str], _Record] = OrderedDict()
+
+    def wait(self, name: str, host: str) -> float:
+        """The seconds that a user must wait before the next login from ``host``; 0 for none."""
+        now = self._clock()
+        records = (self._records.get(key) for key, _ in _keys(name, host))
+        return max(0.0, *(record.until - now for record in records if record), 0.0)
+
+    def note(self, name: str, host: str) -> None:
+        """Count a wrong password against the user at ``host``, and against the host."""
+        now = self._clock()
+        for key, free in _keys(name, host):
+            record = self._records.pop(key, None)
+            if record is None or now - record.last > FORGET_SECONDS:
+                record = _Record()
+            self._records[key] = record
+            record.count += 1
+            record.last = now
+            if record.count >= free:
+                doubled = WAIT_SECONDS_MIN * 2.0 ** min(record.count - free, 10)
+                record.until = now + min(doubled, WAIT_SECONDS_MAX)
+        while len(self._records) > ENTRIES_MAX:
+            self._records.popitem(last=False)
+
+    def forgive(self, name: str, host: str) -> None:
+        """Clear a user's failures at ``host`` after a login. The host's own count stays."""
+        self._records.pop(_keys(name, host)[0][0], None)
+
+
+def _keys(name: str, host: str) -> tuple[tuple[tuple[str, str], int], ...]:
+    network = address_key(host)
+    return ((name, network), FREE_BY_USER), (("", network), FREE_BY_ADDRESS)

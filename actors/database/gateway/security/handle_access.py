@@ -1,0 +1,188 @@
+"""The ways in which Python handles connect without a password.
+
+* A Unix socket (``local_sockets.py``) for the programs of the user who runs the database.
+* A secret, new with each start of a gateway, for programs inside the database's Ray cluster: Ray
+  keeps it (``ray_registry.py``), and whoever can read it there can run code on every host already.
+  It is a scheme of Bolt's LOGON, ``rayft``, so it works at the Bolt port. Where that is open to its
+  own host alone, and Ray is not, a port of Ray's address is opened that takes nothing but secrets.
+
+Such a client acts for the cluster itself, and may register functions; see
+``commands/procedures.py``.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+import os
+import secrets
+import socket
+import struct
+from collections.abc import Callable, Mapping
+from enum import Enum, auto
+from pathlib import Path
+from typing import Any
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.gateway.cluster.client import TRUSTED, Login
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.security.authentication import Authenticator
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.rpc.local_sockets import socket_path
+from rayft.bolt import status as codes
+
+__all__ = ["SECRET_SCHEME", "HandleAuthenticator", "HandleListener", "SocketKind", "new_secret"]
+
+
+SECRET_SCHEME = "rayft"  # noqa: S105  # the name of the scheme
+BACKLOG = 1_024
+_WRONG = (
+    "The database was restarted after this handle was created, or it is another database. "
+    "Connect again."
+)
+
+# A protocol for a new connection; whether it is trusted.
+Greeter = Callable[[Visitor, bool], asyncio.Protocol]
+
+
+class SocketKind(Enum):
+    """The kind of socket through which a client has connected."""
+
+    BOLT = auto()  # with a user and a password, where they are asked for; or with the secret
+    LOCAL = auto()  # the client is the user who runs the database, unless it names another
+    RAY = auto()  # with the secret, or not at all
+
+
+class HandleAuthenticator(Authenticator):
+    """An authenticator that accepts the gateway's secret as well as passwords."""
+
+    def __init__(
+        self,
+        router: Router,
+        settings: AuthenticationSettings,
+        secret: str,
+        door: SocketKind = SocketKind.BOLT,
+    ) -> None:
+        super().__init__(router, settings)
+        self._secret = secret
+        self._door = door
+
+    async def log_on(self, token: Mapping[str, Any], host: str) -> Login:
+        """Check a token, which may hold the gateway's secret, and return its login."""
+        scheme = token.get("scheme", "none")
+        if scheme == SECRET_SCHEME:
+            given = str(token.get("credentials", "")).encode("utf-8", "replace")
+            if not hmac.compare_digest(given, self._secret.encode()):
+                raise RequestFailed(codes.UNAUTHORIZED, _WRONG)
+        elif self._door is SocketKind.RAY:
+            raise RequestFailed(codes.UNAUTHORIZED, _WRONG)
+        elif self._door is SocketKind.BOLT or scheme != "none":
+            return await super().log_on(token, host)
+        return TRUSTED
+
+
+class HandleListener:
+    """Listens on the sockets for Python handles. It belongs to one event loop."""
+
+    def __init__(self, admission: Admission, greet: Greeter) -> None:
+        self._admission = admission
+        self._greet = greet
+        self._listening: list[socket.socket] = []
+        self._path: Path | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def open_local(self, data: Path, port: int) -> None:
+        """Listen on a Unix socket for this user's programs. A failure is only logged."""
+        try:
+            path = socket_path(data, port)
+            _remove_dead(path.parent, port)
+            listening = socket.socket(socket.AF_UNIX)
+            listening.bind(str(path))
+        except (OSError, AttributeError) as error:
+            log.warning("no socket for local programs", reason=str(error))
+            return
+        self._path = path
+        self._listen(listening)
+
+    def open_remote(self, host: str) -> int:
+        """Listen on ``host`` for clients with the secret, and return the port.
+
+        Raises ``OSError``.
+        """
+        listening = socket.create_server(
+            (host, 0), family=socket.AF_INET6 if ":" in host else socket.AF_INET
+        )
+        self._listen(listening)
+        return int(listening.getsockname()[1])
+
+    def close(self) -> None:
+        """Close the listening sockets for Python handles."""
+        listening, self._listening = self._listening, []
+        for one in listening:
+            asyncio.get_running_loop().remove_reader(one)
+            one.close()
+        if self._path is not None:
+            self._path.unlink(missing_ok=True)
+
+    def _listen(self, listening: socket.socket) -> None:
+        listening.listen(BACKLOG)
+        listening.setblocking(False)
+        self._listening.append(listening)
+        asyncio.get_running_loop().add_reader(listening, self._accept, listening)
+
+    def _accept(self, listening: socket.socket) -> None:
+        try:
+            accepted, peer = listening.accept()
+        except OSError:
+            return
+        accepted.setblocking(False)
+        local = accepted.family == socket.AF_UNIX
+        if local and not _is_ours(accepted):
+            accepted.close()
+            return
+        if not local:
+            accepted.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        loop = asyncio.get_running_loop()
+        host = "local" if local else str(peer[0])
+        visitor = self._admission.arrive(host, loop.time(), accepted.close)
+        task = loop.create_task(self._connect(accepted, visitor, local))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _connect(self, accepted: socket.socket, visitor: Visitor, local: bool) -> None:
+        try:
+            transport, _ = await asyncio.get_running_loop().connect_accepted_socket(
+                lambda: self._greet(visitor, local), accepted
+            )
+        except OSError:
+            visitor.leave()
+            accepted.close()
+            return
+        visitor.abort = transport.abort
+
+
+def _remove_dead(directory: Path, port: int) -> None:
+    """Remove the Unix sockets that killed gateways have left behind."""
+    for path in directory.glob(f"{port}-*"):
+        with socket.socket(socket.AF_UNIX) as probe:
+            try:
+                probe.connect(str(path))
+            except ConnectionRefusedError:
+                path.unlink(missing_ok=True)
+
+
+def new_secret() -> str:
+    """Draw a random secret of 256 bits."""
+    return secrets.token_urlsafe(32)
+
+
+def _is_ours(accepted: socket.socket) -> bool:
+    """Whether the peer of a Unix socket is this process's user, or root."""
+    if not hasattr(socket, "SO_PEERCRED"):
+        return True
+    layout = struct.Struct("3i")
+    found = accepted.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, layout.size)
+    _, user, _ = layout.unpack(found)
+    return user in (0, os.getuid())

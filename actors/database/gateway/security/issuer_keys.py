@@ -1,0 +1,154 @@
+"""The public keys of an OpenID Connect issuer: fetched when they are needed, and kept for a while.
+
+Keys are fetched again when they are old, and when a token fits none of them, since issuers rotate
+their keys. All who wait share one fetch, and fetches keep a distance, so wrong tokens cannot flood
+the issuer. While the issuer is down, the keys that it gave last go on counting for a day.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import threading
+import time
+import urllib.request
+from collections.abc import Callable, Mapping
+from concurrent.futures import Future
+from http.client import HTTPException
+from typing import Any, Final, TypeAlias
+from urllib.parse import urlsplit
+
+from rayft.actors.base.errors import NotDone
+from rayft.actors.base.logs import log
+from rayft.actors.database.auth.authentication_settings import OidcSettings, url_problem
+
+__all__ = ["IssuerKeys", "Key"]
+
+
+Key: TypeAlias = Mapping[str, Any]  # a JSON Web Key (RFC 7517)
+
+FRESH_SECONDS: Final = 300.0  # so long a key that the issuer has withdrawn may still count
+KEPT_SECONDS_MAX: Final = 24 * 3600.0
+RETRY_SECONDS: Final = 30.0  # after a failure, while the kept keys suffice
+DISTANCE_SECONDS: Final = 1.0
+FETCH_SECONDS_MAX: Final = 5.0  # for discovery and keys together
+DOCUMENT_BYTES_MAX: Final = 2**20
+KEYS_MAX: Final = 100
+# A host that drips its answer can keep a thread beyond the deadline.
+_THREADS_MAX: Final = 4
+
+
+class IssuerKeys:
+    """One issuer's keys. It belongs to the event loop; ``clock`` is monotonic."""
+
+    def __init__(self, settings: OidcSettings, clock: Callable[[], float]) -> None:
+        self._settings = settings
+        self._clock = clock
+        self._keys: list[Key] = []
+        self._fetched_at = -KEPT_SECONDS_MAX - abs(clock())
+        self._tried_at = self._fetched_at
+        self._fetching: asyncio.Task[str] | None = None
+        self._threads = threading.Semaphore(_THREADS_MAX)
+
+    async def current(self) -> list[Key]:
+        """The keys, fetched again if they are old. Raises ``NotDone`` if there are none."""
+        now = self._clock()
+        if now - self._fetched_at >= KEPT_SECONDS_MAX:
+            return await self.renewed()
+        if now - self._fetched_at >= FRESH_SECONDS and now - self._tried_at >= RETRY_SECONDS:
+            await self._shared_fetch()
+        return self._keys
+
+    async def renewed(self) -> list[Key]:
+        """The keys that the issuer has now. Raises ``NotDone`` if it does not give them."""
+        if await self._shared_fetch():
+            raise NotDone(
+                "The token cannot be checked, because its issuer does not give its keys. The "
+                "server's log says why. Try again."
+            )
+        return self._keys
+
+    async def _shared_fetch(self) -> str:
+        if self._fetching is None or self._fetching.done():
+            self._fetching = asyncio.create_task(self._fetch())
+        return await asyncio.shield(self._fetching)
+
+    async def _fetch(self) -> str:
+        """Fetch the keys, and return why that has failed; empty if it has not."""
+        await asyncio.sleep(max(0.0, self._tried_at + DISTANCE_SECONDS - self._clock()))
+        try:
+            async with asyncio.timeout(FETCH_SECONDS_MAX):
+                self._keys = await asyncio.wrap_future(self._in_thread())
+        except (OSError, ValueError, HTTPException, RecursionError) as error:
+            reason = str(error) or f"there is no answer within {FETCH_SECONDS_MAX:g} s"
+            log.warning("the keys of the OIDC issuer cannot be fetched", reason=reason)
+            return reason
+        finally:
+            self._tried_at = self._clock()
+        self._fetched_at = self._tried_at
+        return ""
+
+    def _in_thread(self) -> Future[list[Key]]:
+        """Fetch the keys in a thread that keeps neither other work nor the process waiting."""
+        if not self._threads.acquire(blocking=False):
+            raise OSError("earlier requests to the issuer have not ended")
+        future: Future[list[Key]] = Future()
+        future.set_running_or_notify_cancel()
+
+        def fetch() -> None:
+            try:
+                future.set_result(_keys_of(self._settings, time.monotonic() + FETCH_SECONDS_MAX))
+            except Exception as error:
+                future.set_exception(error)
+            finally:
+                self._threads.release()
+
+        threading.Thread(target=fetch, name="issuer keys", daemon=True).start()
+        return future
+
+
+def _keys_of(settings: OidcSettings, deadline: float) -> list[Key]:
+    """Fetch an issuer's keys for signatures, by discovery unless their address is given."""
+    url = settings.jwks_uri
+    if not url:
+        described = _document(settings.discovery_url, deadline)
+        if described.get("issuer") != settings.issuer:
+            found = str(described.get("issuer"))[:200]
+            raise ValueError(f"discovery names the issuer {found!r}, not {settings.issuer!r}")
+        url = str(described.get("jwks_uri"))
+        # Otherwise an issuer elsewhere could make this server send requests to its own host.
+        is_plain = urlsplit(url).scheme != "https"
+        if url_problem(url) or (is_plain and settings.discovery_url.startswith("https:")):
+            raise ValueError(f"discovery gives {url[:200]!r} for the keys, which is no https URL")
+    listed = _document(url, deadline).get("keys")
+    found_keys = listed if isinstance(listed, list) else []
+    keys = [key for key in found_keys if isinstance(key, dict) and key.get("use", "sig") == "sig"]
+    if not 1 <= len(keys) <= KEYS_MAX:
+        raise ValueError(f"{url} has {len(keys)} keys for signatures, not 1 to {KEYS_MAX}")
+    return list(keys)
+
+
+def _document(url: str, deadline: float) -> dict[str, Any]:
+    """Fetch a JSON object. Redirects are not followed, and only https goes through a proxy."""
+    opener = urllib.request.OpenerDirector()
+    if url.startswith("https:"):
+        opener.add_handler(urllib.request.ProxyHandler())
+    opener.add_handler(urllib.request.HTTPSHandler())
+    opener.add_handler(urllib.request.HTTPHandler())
+    headers = {"User-Agent": "Rayft", "Accept": "application/json"}
+    request = urllib.request.Request(url, headers=headers)  # noqa: S310
+    body = bytearray()
+    with opener.open(request, timeout=FETCH_SECONDS_MAX) as response:
+        if response.status != 200:
+            raise ValueError(f"{url} answers with the status {response.status}")
+        while piece := response.read1(2**16):
+            body += piece
+            if len(body) > DOCUMENT_BYTES_MAX or time.monotonic() > deadline:
+                raise ValueError(f"the answer of {url} is too large, or takes too long")
+    try:
+        document = json.loads(body)
+    except ValueError:
+        document = None
+    if not isinstance(document, dict):
+        raise ValueError(f"the answer of {url} is not a JSON object")
+    return document

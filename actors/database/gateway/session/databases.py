@@ -1,0 +1,150 @@
+"""Which database a client means. The functions are generators of steps, and do no I/O.
+
+A statement runs in the database of its USE clause, else in that of its session, else in the one
+that USE DATABASE has chosen for the connection, else in the user's home database. In the last case
+its request has an empty name, and the server decides.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.errors import NotDone
+from rayft.actors.database.databases.directory import (
+    DEFAULT_DATABASE,
+    FIRST,
+    SYSTEM_DATABASE,
+    decode_records,
+)
+from rayft.actors.database.gateway.cluster import error_texts
+from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
+from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import ANY_STALENESS, FindDatabase
+from rayft.bolt import status as codes
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+
+__all__ = ["known_name", "one_database", "real_name", "requested_name", "shown_name"]
+
+# No database has a longer name, and no server is sent one.
+NAME_CHARS_MAX: Final = 256
+
+# The names that always exist, and always stand for the same database.
+_PERMANENT: Final = {
+    **dict.fromkeys(FIRST.names, DEFAULT_DATABASE),
+    SYSTEM_DATABASE: SYSTEM_DATABASE,
+}
+
+
+def requested_name(name: Any) -> str:
+    """A client's name of a database in lower case; empty for none. Raises ``RequestFailed``."""
+    text = str(name).lower() if name else ""
+    if len(text) > NAME_CHARS_MAX:
+        raise _not_found(f"{text[:NAME_CHARS_MAX]}...")
+    return text
+
+
+def known_name(delivery: Delivery, client: Client, name: str) -> str:
+    """The real name of a database if no server must be asked for it; otherwise empty."""
+    if not client.impersonated:  # else a server must check that right
+        if name in _PERMANENT:
+            return _PERMANENT[name]
+        if not name and client.login.number == CLUSTER.number:  # no user, and so no other home
+            return DEFAULT_DATABASE
+    key = client.login, client.impersonated, name
+    return delivery.database_names.fresh(key, delivery.view.clock())
+
+
+def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
+    """The name of the database that a name, an alias, or "" for the home database stands for.
+
+    While no server answers, a name stands for what it did before, or else for itself. Raises
+    ``RequestFailed`` if the client cannot use the database, or ``NotDone`` if no server can say
+    which is its home.
+    """
+    if found := known_name(delivery, client, name):
+        return found
+    names, key = delivery.database_names, (client.login, client.impersonated, name)
+    asked_at = delivery.view.clock()
+    try:
+        found = yield from _ask(delivery, client, name)
+    except RequestFailed:
+        names.forget(key)
+        raise
+    except (ServerLost, TimeoutError, NotDone):
+        found = names.last(key) or _PERMANENT.get(name, name)
+        if not found:
+            raise NotDone(error_texts.NO_HOME) from None
+        asked_at = delivery.view.clock()
+    names.remember(key, found, asked_at)
+    return found
+
+
+def shown_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
+    """The ``real_name`` for an answer that needs no graph; ``name`` itself if there is none.
+
+    Commands must work in a session whose database is stopped or closed to the user, or else nobody
+    could mend that. Raises ``RequestFailed`` only if a database of that name does not exist.
+    """
+    try:
+        return (yield from real_name(delivery, client, name))
+    except RequestFailed as error:
+        if name and error.code == codes.DATABASE_NOT_FOUND:
+            raise
+    except NotDone:
+        pass
+    return name
+
+
+def one_database(delivery: Delivery, client: Client, names: Iterable[str], code: str) -> Steps[str]:
+    """Return the first of some names, once it is certain that all stand for the same database.
+
+    Raises ``RequestFailed`` with ``code`` if they do not, and what ``real_name`` raises.
+    """
+    first, *others = dict.fromkeys(names)
+    for other in others:
+        one = yield from real_name(delivery, client, first)
+        another = yield from real_name(delivery, client, other)
+        if one != another:
+            raise RequestFailed(code, error_texts.two_databases(one, another))
+    return first
+
+
+def _ask(delivery: Delivery, client: Client, name: str) -> Steps[str]:
+    """Ask the leader, which knows first, or without one any server that has the databases."""
+    view = delivery.view
+    others = (server for server in view.servers if not view.is_witness(server))
+    server = view.serving_leader or min(others, key=lambda one: one != view.home, default=0)
+    if not server:
+        raise ServerLost
+    if not view.has_format(server, formats.DATABASES) and not client.impersonated:
+        if name:  # a cluster with an older server has only the permanent names
+            raise _not_found(name)
+        return DEFAULT_DATABASE
+    request = FindDatabase(database=name, read_only=True, staleness_ms_max=ANY_STALENESS)
+    reply = yield from delivery.ask(client, request, server, 0, limits.INFORMATION_SECONDS_MAX)
+    if reply.status is Status.FAILED and view.serving_leader:  # a new leader may be behind
+        reply = (yield from delivery.read(client, FindDatabase(database=name))).reply
+    elif reply.head == codes.DATABASE_NOT_FOUND.encode():  # this server may be behind, too
+        raise ServerLost
+    return _name_in(reply)
+
+
+def _name_in(reply: Reply) -> str:
+    if reply.status is Status.FAILED:
+        raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
+    if reply.status is not Status.DONE:
+        raise ServerLost
+    return decode_records(unpack(reply.body, 0, RESULTS)[0])[0].name
+
+
+def _not_found(name: str) -> RequestFailed:
+    return RequestFailed(
+        codes.DATABASE_NOT_FOUND,
+        f"There is no database '{name}'. SHOW DATABASES lists the databases. Nothing was done.",
+    )

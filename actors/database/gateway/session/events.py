@@ -1,0 +1,73 @@
+"""What a session hands to whoever runs it: ``Ready``, and the steps that need the event loop."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from msgspec import Struct
+
+from rayft.actors.database.databases.directory import DEFAULT_DATABASE
+from rayft.actors.database.gateway.cluster.steps import Step
+from rayft.actors.database.rpc.requests import Request, Statement
+from rayft.graph.cypher.syntax.commands import Command
+
+__all__ = ["Answered", "Apply", "Drain", "Execute", "HeldChange", "LogOn", "Ready"]
+
+# A change of users or settings that is made when its transaction commits. It returns its log index.
+HeldChange = Callable[[], Awaitable[int]]
+
+
+class Drain(Step):
+    """The step that waits until the client has read enough of what it was sent."""
+
+
+class LogOn(Step):
+    """The step that checks the token of HELLO or LOGON. Its result is a ``Login``."""
+
+    token: dict[str, Any]
+
+
+class Execute(Step):
+    """The step that executes a command: a statement that is not only a graph query.
+
+    The result is a ``Reply`` with the whole answer, or the ``Statement`` that a server is to run.
+    """
+
+    command: Command
+    statement: Statement
+    explicit: bool  # the command is part of an explicit transaction
+    read_only: bool
+    held: list[HeldChange] | None  # takes a change; None if the transaction has run a query
+    database: str = ""  # that of its USE clause or its session; empty for the home database
+    database_named: bool = False  # BEGIN, RUN or a USE clause has named that database
+    shown_database: str = DEFAULT_DATABASE  # the name for its summary; empty if it is not known
+
+
+class Apply(Step):
+    """The step that makes a transaction's deferred change. Its result is the log index."""
+
+    change: HeldChange
+
+
+class Answered(Struct):
+    """The record of an answered Bolt request, for the metrics and the audit log."""
+
+    request: Any
+    seconds: float
+    code: str = ""  # of its failure; empty if it succeeded
+    user: str = ""  # who asked, or who failed to log on
+    interrupted: bool = False
+    database: str = ""  # of the newest statement, if that is known
+    impersonated: str = ""  # as whom ``user`` has asked
+
+
+class Ready(Struct):
+    """The effects that a session asks for, to be performed in the order of the fields."""
+
+    abandon: bool = False  # give up the step that is under way
+    output: list[bytes] = []  # for the client
+    notices: list[tuple[Request, int]] = []  # for ``Router.notify``
+    answered: list[Answered] = []  # for the metrics and the audit log
+    step: Step | None = None  # to be started; ``Session.resume`` takes its result
+    close: bool = False  # end the connection

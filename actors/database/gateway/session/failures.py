@@ -1,0 +1,93 @@
+"""Translates errors to the status codes and messages of Bolt's FAILURE.
+
+Two codes say more to a driver that routes (``neo4j://``): on ``Cluster.NotALeader`` it forgets this
+server as a writer and asks for a new routing table, on ``General.DatabaseUnavailable`` it forgets
+it for reading as well, and both are tried again. So the first is said where a leader was needed and
+is gone, and the second where this gateway can do nothing at all. A driver that does not route
+(``bolt://``) does not retry ``NotALeader``; it is told the same in transient codes.
+``General.ForbiddenOnReadOnlyDatabase`` is never true here: a gateway sends writes to the leader.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from rayft.actors.base.errors import NoLeader, NotDone, OutcomeUnknown, Overloaded, RayftError
+from rayft.actors.base.logs import log
+from rayft.actors.database.gateway.cluster import error_texts
+from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
+from rayft.bolt.messages import Commit, Discard, Failure, Ignored, Pull, Run
+from rayft.graph.errors import GraphError
+
+__all__ = ["RequestFailed", "failure_of", "interrupted", "leader_switched", "rows_lost"]
+
+
+class RequestFailed(Exception):
+    """An error that the client gets as FAILURE. The request had no effect."""
+
+    def __init__(self, code: str, message: str, detail: str = "") -> None:
+        super().__init__(message)
+        self.code = code
+        self.message = message
+        self.detail = detail
+
+
+class LeaderGone(RequestFailed):
+    """The leader that had a transaction was lost, or leads no more; nothing of it was done."""
+
+
+def leader_switched(*, read: bool = False) -> RequestFailed:
+    """The error for a transaction whose server is lost. ``read`` is for one in read mode."""
+    return (RequestFailed if read else LeaderGone)(
+        codes.LEADER_SWITCH,
+        "The server that had this transaction was lost or no longer leads. Nothing of the "
+        "transaction was done; run it again.",
+    )
+
+
+def rows_lost() -> RequestFailed:
+    """The error for a committed write whose rows are lost. Drivers do not retry its code."""
+    return RequestFailed(codes.COMMIT_OUTCOME_UNKNOWN, error_texts.ROWS_LOST)
+
+
+def failure_of(error: Exception, *, routed: bool = False, own_timeout: bool = False) -> Failure:
+    """Make the FAILURE message for a request that ended with ``error``.
+
+    ``routed`` says that the driver routes, and ``own_timeout`` that the client has set the time
+    limit.
+    """
+    code, message = _code_and_message(error)
+    if own_timeout and code == codes.TRANSACTION_TIMED_OUT:
+        code = codes.TRANSACTION_TIMED_OUT_BY_CLIENT
+    if routed and isinstance(error, (LeaderGone, NoLeader)):
+        code = codes.NOT_A_LEADER
+    return Failure(code, message, error.detail if isinstance(error, RequestFailed) else "")
+
+
+def interrupted(request: Any) -> Failure | Ignored:
+    """The answer to a request that was under way when a RESET came."""
+    match request:
+        case Commit():
+            return Failure(codes.COMMIT_OUTCOME_UNKNOWN, error_texts.UNKNOWN)
+        case Run() | Pull() | Discard():
+            return Failure(codes.TRANSACTION_TERMINATED, error_texts.INTERRUPTED)
+    return Ignored()
+
+
+def _code_and_message(error: Exception) -> tuple[str, str]:
+    match error:
+        case RequestFailed():
+            return error.code, error.message
+        case Overloaded():
+            return codes.NO_THREADS_AVAILABLE, str(error)
+        case NotDone():
+            return codes.DATABASE_UNAVAILABLE, str(error)
+        case OutcomeUnknown():
+            return codes.COMMIT_OUTCOME_UNKNOWN, str(error)
+        case BoltError() | GraphError():
+            return error.code, error.message
+        case RayftError():
+            return codes.UNKNOWN_ERROR, str(error)
+    log.error("internal error in a Bolt session", exc_info=error)
+    return codes.UNKNOWN_ERROR, "An internal error occurred; the gateway's log has the details."

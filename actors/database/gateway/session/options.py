@@ -1,0 +1,146 @@
+"""What a client asks of a transaction, read from the extra fields of BEGIN or an autocommit RUN.
+
+Beside Bolt's own fields, these keys of the transaction's metadata count::
+
+    rayft.read               "linearizable"   everything that was acknowledged before the read began
+                             "bookmark"       at least what the session has seen
+                             "local"          whatever the server that is asked has applied
+    rayft.max_staleness_ms   how far the server that answers may be behind; -1 for no limit
+    rayft.isolation          "snapshot"       COMMIT fails if another one has written the same
+                             "serializable"   COMMIT fails if the client would be told otherwise now
+    rayft.transaction_id     an idempotency key: see SHOW TRANSACTION OUTCOME
+    rayft.snapshot           true, with BEGIN in read mode: other connections may read the same
+                             state. The answer names the state under the same key
+    rayft.part               [name, number, count], with a query: read that part of its rows, in the
+                             state of that name
+
+A transaction with one of the first two keys only reads, whatever its access mode. Without them, one
+in read mode has the operator's level (``--read_level``), and one in write mode is linearizable. A
+limit on staleness alone means "bookmark". The isolation level (by default ``--isolation_level``)
+matters for explicit transactions that write; all others are serializable.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from rayft.actors.base import limits
+from rayft.actors.base.bookmarks import index_of
+from rayft.actors.database.execution.query_settings import (
+    ISOLATION_LEVELS,
+    READ_LEVELS,
+    SERIALIZABLE,
+    QuerySettings,
+)
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, ReadPart, Statement
+from rayft.actors.database.state_machine.outcomes import NAME_BYTES_MAX
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+
+__all__ = [
+    "KEY",
+    "LEVEL",
+    "PART",
+    "SNAPSHOT",
+    "STALENESS",
+    "begin_request",
+    "bookmark_index",
+    "checked_key",
+    "part_request",
+]
+
+LEVEL, STALENESS, ISOLATION = "rayft.read", "rayft.max_staleness_ms", "rayft.isolation"
+KEY, SNAPSHOT, PART = "rayft.transaction_id", "rayft.snapshot", "rayft.part"
+
+_PACKER = Packer()
+
+
+def begin_request(extra: dict[str, Any], defaults: QuerySettings, *, autocommit: bool) -> Begin:
+    """Build the ``Begin`` request from the extra fields of BEGIN or RUN.
+
+    Raises ``RequestFailed``.
+    """
+    request = Begin(autocommit=autocommit)
+    for bookmark in extra.get("bookmarks") or ():
+        if bookmark is not None:  # some clients send nulls
+            request.bookmark = max(request.bookmark, bookmark_index(bookmark))
+    if timeout_ms := extra.get("tx_timeout"):
+        request.timeout_ms = min(max(timeout_ms, 0), 2**32 - 1)
+    metadata, isolation = extra.get("tx_metadata"), defaults.isolation_level
+    if metadata and (LEVEL in metadata or STALENESS in metadata):
+        _set_read_level(request, metadata.get(LEVEL, "bookmark"), metadata.get(STALENESS))
+    elif extra.get("mode") == "r":
+        _set_read_level(request, defaults.read_level, None)
+    if metadata:
+        isolation = _one_of(ISOLATION, metadata.get(ISOLATION, isolation), ISOLATION_LEVELS)
+        request.idempotency_key = checked_key(metadata[KEY]) if KEY in metadata else b""
+        request.metadata = b"" if request.read_only else _own_metadata(metadata)
+    request.serializable = isolation == SERIALIZABLE and not (autocommit or request.read_only)
+    return request
+
+
+def _set_read_level(request: Begin, level: Any, staleness_ms: Any) -> None:
+    _one_of(LEVEL, level, READ_LEVELS)
+    if staleness_ms is None:
+        allowed = ANY_STALENESS if level == "local" else -1
+    elif type(staleness_ms) is int and -1 <= staleness_ms < ANY_STALENESS:
+        allowed = ANY_STALENESS if staleness_ms < 0 else staleness_ms
+    else:
+        raise _wrong(STALENESS, f"a number of milliseconds, or -1, not {staleness_ms!r}")
+    request.read_only = True
+    request.staleness_ms_max = 0 if level == "linearizable" else allowed
+    if level == "local":
+        request.bookmark = 0
+
+
+def _own_metadata(metadata: dict[str, Any]) -> bytes:
+    """Pack the client's own metadata for the change log; empty if there is none, or too much."""
+    own = {key: value for key, value in metadata.items() if not key.startswith("rayft.")}
+    packed = _PACKER.pack(own) if own else b""
+    return packed if len(packed) <= limits.METADATA_BYTES_MAX else b""
+
+
+def part_request(value: Any, statement: Statement) -> tuple[int, ReadPart]:
+    """The server and the request for a value of ``rayft.part``. Raises ``RequestFailed``."""
+    try:
+        name, part, parts = value
+        server, gateway, transaction = map(int, name.split("/"))
+        numbers = (server, gateway, transaction, part, parts)
+        valid = all(type(n) is int and 0 <= n < 2**63 for n in numbers) and part < parts
+    except (TypeError, ValueError, AttributeError):
+        valid = False
+    if not valid:
+        raise _wrong(PART, f"[name, number, count], not {value!r:.100}")
+    return server, ReadPart(
+        statement=statement, gateway=gateway, transaction=transaction, part=part, parts=parts
+    )
+
+
+def checked_key(key: Any) -> bytes:
+    """Validate and encode an idempotency key. Raises ``RequestFailed``."""
+    encoded = key.encode("utf-8", "replace") if isinstance(key, str) else b""
+    if not 1 <= len(encoded) <= NAME_BYTES_MAX:
+        raise _wrong(KEY, f"a string of 1 to {NAME_BYTES_MAX} bytes")
+    return encoded
+
+
+def bookmark_index(bookmark: Any) -> int:
+    """The log index in a bookmark. Raises ``RequestFailed``."""
+    index = index_of(bookmark) if isinstance(bookmark, str) else None
+    if index is None:
+        raise RequestFailed(
+            codes.INVALID_BOOKMARK, f"{str(bookmark)[:100]!r} is not a bookmark of this database."
+        )
+    return index
+
+
+def _one_of(key: str, value: Any, allowed: tuple[str, ...]) -> str:
+    if value not in allowed:
+        raise _wrong(key, f"one of {', '.join(allowed)}, not {value!r}")
+    return str(value)
+
+
+def _wrong(key: str, expected: str) -> RequestFailed:
+    message = f"{key} must be {expected}. Nothing was done."
+    return RequestFailed(codes.STATEMENT_ARGUMENT_ERROR, message)

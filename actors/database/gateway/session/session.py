@@ -1,0 +1,539 @@
+"""One client's session, as a state machine without I/O::
+
+    ready = session.receive(data)     # bytes from the client; b"" when it has closed its side
+    ready = session.resume(result)    # the result of ``ready.step``, or its error
+    ready = session.close()           # the connection is gone
+
+``bolt.ServerConnection`` knows the protocol, and ``Transaction`` the servers. The session answers
+one request at a time. Each handler is a generator, which yields the steps for which it must wait
+(``cluster/steps.py``, ``events.py``). A RESET, or the client's end, interrupts the handler.
+
+A RUN and the PULL behind it travel to the server as one request. BEGIN is answered here, and
+travels with the transaction's first statement. ``databases.py`` says in which database that runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from functools import lru_cache
+from typing import Any
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.base.logs import log
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.gateway.cluster import error_texts
+from rayft.actors.database.gateway.cluster.client import NOBODY, Client
+from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.routing_table import home_routing_table
+from rayft.actors.database.gateway.cluster.steps import Step, Steps
+from rayft.actors.database.gateway.session import options
+from rayft.actors.database.gateway.session.databases import (
+    known_name,
+    one_database,
+    real_name,
+    requested_name,
+    shown_name,
+)
+from rayft.actors.database.gateway.session.events import (
+    Answered,
+    Apply,
+    Drain,
+    Execute,
+    HeldChange,
+    LogOn,
+    Ready,
+)
+from rayft.actors.database.gateway.session.failures import RequestFailed, failure_of, interrupted
+from rayft.actors.database.gateway.session.table_reply import table_reply, without_database
+from rayft.actors.database.gateway.session.transaction import Result, Transaction
+from rayft.actors.database.rpc.dialects import DIALECTS, dialect_number
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Cancel, Request, Statement
+from rayft.actors.database.statements.classification import classify, runs_on_system, use_clauses
+from rayft.actors.database.statements.transaction_rows import connection_name
+from rayft.actors.database.statements.use_clauses import UseClauses
+from rayft.bolt import messages as bolt
+from rayft.bolt import status as codes
+from rayft.bolt.connection import ServerConnection
+from rayft.bolt.errors import RemoteProtocolError
+from rayft.bolt.notifications import chosen
+from rayft.bolt.records import encode_message
+from rayft.bolt.states import INTERRUPTIBLE
+from rayft.graph.cypher.syntax.commands import (
+    BackupDatabase,
+    Command,
+    TransactionControl,
+    UseDatabase,
+)
+
+__all__ = ["NEO4J_VERSION", "Session"]
+
+
+# The version for which tools take us. Drivers refuse an agent that does not begin with "Neo4j/".
+NEO4J_VERSION = "5.26.0"
+AGENT = f"Neo4j/{NEO4J_VERSION} (Rayft)"
+
+# Of pipelined requests that need no server, so many are answered before other clients have a turn.
+ANSWERS_AT_ONCE_MAX = 64
+_ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"  # Neo4j's code for a second database
+_DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
+# Of a driver's name for itself, which a gateway keeps for each connection.
+AGENT_CHARS_MAX = 256
+
+
+class Session:
+    """One client's Bolt session, without I/O. ``delivery`` takes its requests to the servers."""
+
+    def __init__(self, client: Client, delivery: Delivery) -> None:
+        self.client = client
+        self.connection = ServerConnection()
+        self.writable = True  # false while the client does not read what it was sent
+        self.busy = False  # a request is under way
+        self.last_used = delivery.view.clock()  # when a request last came or was answered
+        self._delivery = delivery
+        self._clock = delivery.view.clock
+        self._ready = Ready()
+        self._request: Any = None  # the request that is being answered
+        self._waiting = False  # the session waits for the result of a step
+        self._serving: Generator[Step | None, Any, None] | None = self._serve()
+        self._greeting: dict[str, Any] = {}  # the extra fields of HELLO
+        self._dialect = 0
+        self._default_notifications = 0
+        # The newest transaction, as long as it is explicit and open, or has an open result.
+        self._transaction: Transaction | None = None
+        self._database = ""  # that of queries without USE; empty for the home database
+        self._database_named = False  # BEGIN or RUN has named it
+        self._reached = ""  # the database of the newest statement, for the audit log
+        self._notifications = 0
+        self._own_timeout = False  # its client has given it less time than others have
+        self._held: list[HeldChange] = []
+        self._results: dict[int, Result] = {}  # by qid
+        self._begun = b""  # the answer to BEGIN, while it waits for that to the RUN behind it
+
+    # ----------------------------------------------------------------- events
+
+    def receive(self, data: bytes) -> Ready:
+        """Take bytes from the client, or ``b""`` when it has closed its side."""
+        if not data:
+            return self.close()
+        connection = self.connection
+        connection.receive_data(data)
+        if self.busy and connection.interrupt_pending and connection.state in INTERRUPTIBLE:
+            self._ready.abandon = True
+            return self.resume(_Interrupted())
+        return Ready() if self._waiting else self.resume(None)
+
+    def resume(self, result: Any) -> Ready:
+        """Resume the session with the result of its last step, or with that step's error."""
+        ready, serving = self._ready, self._serving
+        if serving is not None:
+            try:
+                failed = isinstance(result, BaseException)
+                ready.step = serving.throw(result) if failed else serving.send(result)
+            except StopIteration:
+                self._end()
+            self._waiting = ready.step is not None
+        self._ready = Ready()
+        return ready
+
+    def close(self) -> Ready:
+        """End the running request and the open transaction, because the connection is gone."""
+        if self._serving is not None:
+            self._serving.close()
+            if self.busy:
+                self._drop_transaction(running=True)
+                self._report(codes.COMMIT_OUTCOME_UNKNOWN, interrupted=True)
+            self._ready.abandon = True
+            self._end()
+        return self.resume(None)
+
+    @property
+    def idle(self) -> bool:
+        """Whether there is no request under way, no open transaction and no open result."""
+        return not self.busy and self._transaction is None
+
+    # ----------------------------------------------------------------- the loop
+
+    def _serve(self) -> Generator[Step | None, Any, None]:
+        """Answer requests until the connection ends. None is yielded to wait for more bytes."""
+        connection = self.connection
+        try:
+            while True:
+                if not self.writable or len(self._ready.answered) >= ANSWERS_AT_ONCE_MAX:
+                    yield Drain()
+                request = connection.next_event()
+                if request is bolt.NEED_DATA:
+                    yield None
+                elif handler := _HANDLERS.get(type(request)):
+                    yield from self._answer(request, handler)
+                elif isinstance(request, bolt.Handshake):
+                    self._send(bolt.HandshakeReply())
+                elif isinstance(request, bolt.IgnoredRequest):
+                    self._send(bolt.Ignored())
+                else:  # GOODBYE, or the end of the stream
+                    return
+        except RemoteProtocolError as error:
+            self._write(error.farewell)
+        except Exception:
+            log.exception("a Bolt session failed")
+
+    def _answer(self, request: Any, handler: _Handler) -> Steps[None]:
+        """Answer one request. Whatever goes wrong becomes a FAILURE."""
+        self._request, self.busy, self.last_used = request, True, self._clock()
+        try:
+            if steps := handler(self, request):
+                yield from steps
+        except _Interrupted:
+            self._drop_transaction(running=True)
+            self._send(interrupted(request))
+            self._report(codes.COMMIT_OUTCOME_UNKNOWN, interrupted=True)
+        except RemoteProtocolError:
+            raise
+        except Exception as error:
+            failure = failure_of(error, routed=self.client.routed, own_timeout=self._own_timeout)
+            self._drop_transaction()
+            self._send(failure)
+            self._report(failure.code, getattr(error, "user", None))
+        else:
+            self._report()
+
+    def _report(self, code: str = "", user: str | None = None, interrupted: bool = False) -> None:
+        began, self.last_used, self.busy = self.last_used, self._clock(), False
+        name = self.client.login.name if user is None else user
+        answered = Answered(self._request, self.last_used - began, code, name, interrupted)
+        answered.database, answered.impersonated = self._reached, self.client.impersonated
+        self._ready.answered.append(answered)
+        self._request = None
+
+    def _end(self) -> None:
+        self._drop_transaction()
+        self._serving, self._ready.close = None, True
+
+    def _write(self, data: bytes) -> None:
+        if self._begun:
+            self._ready.output.append(self._begun)
+            self._begun = b""
+        self._ready.output.append(data)
+
+    def _send(self, response: bolt.Response) -> None:
+        self._write(self.connection.send(response))
+
+    def _succeed(self, metadata: dict[str, Any] | None = None) -> None:
+        self._send(bolt.Success(metadata or {}))
+
+    def _notify(self, request: Request, server: int = 0) -> None:
+        self._ready.notices.append((request, server))
+
+    # ----------------------------------------------------------------- the connection
+
+    def _hello(self, request: bolt.Hello) -> Steps[None]:
+        connection, self._greeting = self.connection, request.extra
+        self.client.routed = request.extra.get("routing") is not None
+        self.client.agent = str(request.extra.get("user_agent", ""))[:AGENT_CHARS_MAX]
+        self._default_notifications = chosen(request.extra)
+        # Any gateway takes writes to the leader, so drivers need not ask which database is theirs
+        # before each session (Bolt 5.8).
+        hints: dict[str, Any] = {"telemetry.enabled": False, "ssr.enabled": True}
+        if connection.keeps_alive:
+            hints["connection.recv_timeout_seconds"] = limits.SILENCE_SECONDS_MAX
+        name = connection_name(self._delivery.view.key, self.client.number)
+        metadata = {"server": AGENT, "connection_id": name, "hints": hints}
+        if connection.dialect.gql_failures:  # from 5.7 on, as in Neo4j
+            metadata["protocol_version"] = "{}.{}".format(*connection.version or ())
+        if request.auth is not None:  # before Bolt 5.1 there is no LOGON
+            self.client.login = yield LogOn(request.auth)
+        self._succeed(metadata)
+        self._dialect = dialect_number(connection.dialect)
+
+    def _logon(self, request: bolt.Logon) -> Steps[None]:
+        self.client.login = yield LogOn(request.auth)
+        view = self._delivery.view
+        gateway = view.gateways.get(view.home) if self.connection.dialect.home_database else None
+        self._succeed({"advertised_address": gateway.address} if gateway else None)
+
+    def _logoff(self, request: bolt.Logoff) -> None:
+        self.client.login, self.client.database = NOBODY, ""
+        self._succeed()
+
+    def _telemetry(self, request: bolt.Telemetry) -> None:
+        self._succeed()
+
+    def _reset(self, request: bolt.Reset) -> None:
+        self._drop_transaction()
+        self._succeed()
+
+    def _refuse(self, request: bolt.InvalidRequest) -> None:
+        raise RequestFailed(request.code, request.message)
+
+    def _route(self, request: bolt.Route) -> Steps[None]:
+        self.client.act_as(request.imp_user, self._clock())
+        try:
+            database = yield from real_name(self._delivery, self.client, requested_name(request.db))
+        except RequestFailed as error:
+            raise RequestFailed(error.code, f"No routing table. {error.message}") from None
+        # Drivers look the table up under the name that they have asked for.
+        table = yield from self._delivery.routing_table(request.db or database)
+        self._succeed({"rt": table if request.db else home_routing_table(table, self._greeting)})
+
+    # ----------------------------------------------------------------- transactions
+
+    def _open(self, extra: dict[str, Any], *, autocommit: bool) -> Transaction:
+        """Make the transaction that the extra fields of BEGIN or RUN describe."""
+        if self._transaction is not None:  # it was begun by the statement BEGIN
+            self._drop_transaction()
+        queries, named = self._delivery.queries, extra.get("db")
+        self.client.act_as(extra.get("imp_user"), self.last_used)
+        self._database = requested_name(named) if named else self.client.database
+        self._database_named = bool(named)
+        self._notifications = chosen(extra, self._default_notifications)
+        if (metadata := extra.get("tx_metadata")) or self.client.metadata:
+            self.client.set_metadata(metadata)
+        begin = options.begin_request(extra, queries, autocommit=autocommit)
+        begin.database = self._database
+        if not begin.read_only:
+            begin.client_address = self.client.address
+            begin.gateway_address = self.client.gateway_address
+        timeout_ms = begin.timeout_ms
+        self._own_timeout = timeout_ms > 0 and queries.seconds(timeout_ms) < queries.seconds(0)
+        self._transaction = Transaction(self._delivery, self.client, begin, self._notify)
+        return self._transaction
+
+    def _drop_transaction(self, *, running: bool = False) -> None:
+        """End the transaction here and on its server. ``running``: a request of it is under way."""
+        transaction, self._transaction = self._transaction, None
+        if transaction is None:
+            return
+        begin = transaction.begin
+        if running or self._results or (begin.id and not begin.autocommit):
+            self._notify(Cancel(connection=self.client.number))
+        transaction.forget()
+        self._results.clear()
+        self._held = []
+
+    def _begin(self, request: bolt.Begin) -> Steps[None]:
+        transaction = self._open(request.extra, autocommit=False)
+        connection, snapshot = self.connection, ""
+        pipelined = connection.query_follows
+        if metadata := request.extra.get("tx_metadata"):
+            if metadata.get(options.SNAPSHOT) is True:
+                yield from transaction.open(away=transaction.begin.read_only)
+                view, server = self._delivery.view, transaction.server
+                if view.has_format(server, formats.COLUMNS):
+                    snapshot = f"{server}/{view.key}/{transaction.begin.id}"
+            elif not pipelined and any(not key.startswith("rayft.") for key in metadata):
+                yield from transaction.open()  # its client has labelled it for SHOW TRANSACTIONS
+        name = transaction.database or known_name(self._delivery, self.client, self._database)
+        if not name and pipelined and self._database:  # the statement will fail if it is wrong
+            name = self._database
+        elif not name:
+            name = yield from shown_name(self._delivery, self.client, self._database)
+        shown = name if connection.dialect.home_database else ""
+        answer = connection.send_encoded(_begun(shown, snapshot))
+        if pipelined:  # one write then answers both
+            self._begun = answer
+        else:
+            self._write(answer)
+
+    def _commit(self, request: bolt.Commit) -> Steps[None]:
+        transaction = self._transaction
+        assert transaction is not None
+        index = yield from self._end_transaction(commit=True)
+        database = transaction.database or self._reached
+        self._write(self.connection.send_encoded(_committed(index, database)))
+
+    def _rollback(self, request: bolt.Rollback) -> Steps[None]:
+        yield from self._end_transaction(commit=False)
+        self._succeed()
+
+    def _end_transaction(self, *, commit: bool) -> Steps[int]:
+        """End the explicit transaction, and return the log index of its commit."""
+        transaction, index = self._transaction, 0
+        assert transaction is not None
+        if not commit:
+            yield from transaction.rollback()
+        elif transaction.server or not self._held:
+            index = yield from transaction.commit()
+        for change in self._held if commit else ():  # there is one at most
+            index = yield Apply(change)
+        self._transaction, self._held = None, []
+        self._results.clear()
+        return index
+
+    # ----------------------------------------------------------------- statements
+
+    def _run(self, request: bolt.Run) -> Steps[None]:
+        """Answer RUN, and the PULL behind it if that has arrived."""
+        connection, qid, command = self.connection, request.qid, classify(request.query)
+        pull = connection.peek()
+        rows = pull.n if isinstance(pull, bolt.Pull) and pull.qid in (-1, qid) else 0
+        if command and isinstance(command.action, TransactionControl) and qid < 0:
+            result = yield from self._run_keyword(request, command.action.keyword)
+        else:
+            transaction = self._transaction or self._open(request.extra, autocommit=True)
+            statement = Statement(
+                request.query, request.parameters, self._dialect, rows, qid, self._notifications
+            )
+            result = yield from self._run_statement(transaction, statement, command, request.extra)
+            # A driver takes the database in this answer for its session's, and keeps it.
+            is_switch = command is not None and isinstance(command.action, UseDatabase)
+            if qid < 0 and (is_switch or statement.query is not request.query):
+                result.reply.head = without_database(result.reply.head, connection.dialect)
+        self._write(connection.send_encoded(result.reply.head))
+        self._results[qid] = result
+        if rows:
+            connection.next_event()  # the PULL
+            yield from self._stream(qid, rows, result.reply)
+
+    def _run_statement(
+        self,
+        transaction: Transaction,
+        statement: Statement,
+        command: Command | None,
+        extra: dict[str, Any],
+    ) -> Steps[Result]:
+        begin, database = transaction.begin, self._database
+        is_part = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())
+        if use := use_clauses(statement.query):
+            database, statement.query = (yield from self._used_database(use, is_part)), use.text
+        self._reached = database
+        if database == SYSTEM_DATABASE and not runs_on_system(statement.query):
+            raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)
+        if is_part:
+            server, request = options.part_request(extra["tx_metadata"][options.PART], statement)
+            if command:
+                raise RequestFailed(codes.STATEMENT_ARGUMENT_ERROR, error_texts.NO_PARTS)
+            return (yield from transaction.read_part(server, request))
+        if command:
+            self._reached = yield from shown_name(self._delivery, self.client, database)
+            if isinstance(command.action, BackupDatabase) and begin.autocommit:
+                begin.database = database
+                return (yield from transaction.back_up(statement))
+            held = None if begin.autocommit or transaction.used else self._held
+            step = Execute(command, statement, not begin.autocommit, begin.read_only, held)
+            step.database, step.shown_database = database, self._reached
+            step.database_named = self._database_named or use is not None
+            outcome = yield step
+            if isinstance(outcome, Reply):
+                return Result(outcome)
+            statement = outcome
+        if self._held:
+            raise RequestFailed(codes.FORBIDDEN_IN_TRANSACTION, error_texts.NOT_ALONE)
+        if database != begin.database and transaction.used:
+            names = transaction.database, database
+            yield from one_database(self._delivery, self.client, names, _ACCESS_MODE)
+        elif database != begin.database:
+            yield from transaction.move_to(database)
+        result = yield from transaction.run(statement)
+        self._reached = transaction.database
+        return result
+
+    def _used_database(self, use: UseClauses, is_part: bool) -> Steps[str]:
+        """The one database of a statement with USE. A part is read in its session's snapshot."""
+        names = [requested_name(name) for name in use.names]
+        if use.partial or is_part:
+            names.append(self._database)
+        return one_database(self._delivery, self.client, names, codes.STATEMENT_SYNTAX_ERROR)
+
+    def _run_keyword(self, request: bolt.Run, keyword: str) -> Steps[Result]:
+        """Answer BEGIN, COMMIT or ROLLBACK as a statement, which Memgraph's clients send."""
+        if keyword == "BEGIN" and self._transaction is not None:
+            raise RequestFailed(codes.REQUEST_INVALID, error_texts.BEGUN_ALREADY)
+        if keyword != "BEGIN" and self._transaction is None:
+            raise RequestFailed(codes.TRANSACTION_NOT_FOUND, error_texts.NOT_BEGUN.format(keyword))
+        index = 0
+        if keyword == "BEGIN":
+            self._open(request.extra, autocommit=False)
+        else:
+            index = yield from self._end_transaction(commit=keyword == "COMMIT")
+        summary = {"bookmark": bookmark_of(index)} if index else None
+        name = known_name(self._delivery, self.client, self._database)
+        return Result(table_reply(([], []), self.connection.dialect, request.qid, name, summary))
+
+    def _pull(self, request: bolt.Pull) -> Steps[None]:
+        reply = yield from self._fetch(request.qid, request.n)
+        yield from self._stream(request.qid, request.n, reply)
+
+    def _discard(self, request: bolt.Discard) -> Steps[None]:
+        """Answer DISCARD: drop ``n`` rows of a result, or all that are left."""
+        rows = request.n
+        reply = yield from self._fetch(request.qid, rows if rows >= 0 else None)
+        while reply.status is Status.PARTIAL:
+            rows -= reply.rows
+            reply = yield from self._fetch(request.qid, rows)
+        self._end_pull(request.qid, reply)
+
+    def _fetch(self, qid: int, rows: int | None) -> Steps[Reply]:
+        result = self._results.get(qid)
+        if result is None:
+            raise RequestFailed(codes.REQUEST_INVALID, error_texts.NO_RESULT)
+        if result.reply.status is Status.DONE:  # the whole result came with the answer to RUN
+            return result.reply
+        assert self._transaction is not None
+        return (yield from self._transaction.fetch(result, rows))
+
+    def _stream(self, qid: int, rows: int, reply: Reply) -> Steps[None]:
+        """Send records, beginning with those of ``reply``, until the client has ``rows`` of them.
+
+        The next piece is fetched only when the client has read the last one.
+        """
+        while True:
+            if reply.body:
+                self.connection.records_written()
+                self._write(reply.body)
+                reply.body = b""  # the result keeps its reply for as long as the client reads
+            if reply.status is not _PARTIAL:
+                break
+            rows = rows - reply.rows if rows >= 0 else rows
+            yield Drain()
+            reply = yield from self._fetch(qid, rows)
+        self._end_pull(qid, reply)
+
+    def _end_pull(self, qid: int, reply: Reply) -> None:
+        if reply.status is not _DONE:
+            self._succeed({"has_more": True})
+            return
+        del self._results[qid]
+        self._write(self.connection.send_encoded(reply.tail))
+        if self._transaction is not None and self._transaction.begin.autocommit:
+            self._transaction = None
+
+
+@lru_cache(maxsize=256)
+def _begun(database: str, snapshot: str) -> bytes:
+    """Encode the SUCCESS for BEGIN, which is the same in all dialects."""
+    metadata = {"db": database} if database else {}
+    if snapshot:
+        metadata[options.SNAPSHOT] = snapshot
+    return encode_message(bolt.Success(metadata), DIALECTS[0])
+
+
+@lru_cache(maxsize=16)
+def _committed(index: int, database: str) -> bytes:
+    """Encode the SUCCESS for COMMIT, with the bookmark of log index ``index``."""
+    metadata = {"bookmark": bookmark_of(index)}
+    if database:
+        metadata["db"] = database
+    return encode_message(bolt.Success(metadata), DIALECTS[0])
+
+
+class _Interrupted(BaseException):
+    """A RESET has arrived. Like a cancellation, it is no error that a handler could catch."""
+
+
+_Handler = Callable[[Session, Any], "Steps[None] | None"]
+_HANDLERS: dict[type, _Handler] = {
+    bolt.Hello: Session._hello,
+    bolt.Logon: Session._logon,
+    bolt.Logoff: Session._logoff,
+    bolt.Telemetry: Session._telemetry,
+    bolt.Reset: Session._reset,
+    bolt.Route: Session._route,
+    bolt.Begin: Session._begin,
+    bolt.Run: Session._run,
+    bolt.Pull: Session._pull,
+    bolt.Discard: Session._discard,
+    bolt.Commit: Session._commit,
+    bolt.Rollback: Session._rollback,
+    bolt.InvalidRequest: Session._refuse,
+}

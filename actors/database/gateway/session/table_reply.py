@@ -1,0 +1,54 @@
+"""Encodes the reply to a statement whose rows the gateway has produced itself, or amends one."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.bolt.messages import Success
+from rayft.bolt.notifications import NO_ROWS, OMITTED, ROWS, ending
+from rayft.bolt.records import decode_messages, encode_message, encode_records
+from rayft.bolt.versions import Dialect
+
+__all__ = ["table_reply", "without_database"]
+
+
+def table_reply(
+    table: tuple[list[str], list[list[Any]]],
+    dialect: Dialect,
+    qid: int,
+    database: str,
+    more: Mapping[str, Any] | None = None,
+) -> Reply:
+    """The answer to a RUN with these columns and rows; ``more`` is added to its summary.
+
+    ``database`` is empty if it is not known. A driver would keep any name as its home database.
+    """
+    fields, rows = table
+    named = {"db": database} if database else {}
+    metadata: dict[str, Any] = {"fields": fields, "t_first": 0}
+    if qid >= 0:
+        metadata["qid"] = qid
+    elif dialect.home_database:
+        metadata |= named
+    columns = [list(column) for column in zip(*rows, strict=True)]
+    summary: dict[str, Any] = {"type": "r", "t_last": 0, **named, "has_more": False}
+    summary |= ending(dialect, ROWS if rows else NO_ROWS if fields else OMITTED)
+    summary.update(more or {})
+    return Reply(
+        0,
+        Status.DONE,
+        rows=len(rows),
+        head=encode_message(Success(metadata), dialect),
+        body=encode_records(columns, len(rows), dialect) if rows else b"",
+        tail=encode_message(Success(summary), dialect),
+    )
+
+
+def without_database(head: bytes, dialect: Dialect) -> bytes:
+    """The encoded answer to a RUN, without the name of its database."""
+    (answer,) = decode_messages(head, dialect)
+    assert isinstance(answer, Success), "a failure has no result"
+    rest = {key: value for key, value in answer.metadata.items() if key != "db"}
+    return encode_message(Success(rest), dialect)

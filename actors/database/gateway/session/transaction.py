@@ -1,0 +1,229 @@
+"""A client's transaction as its gateway sees it, whatever the protocol. It does no I/O.
+
+Every statement of the graph runs in a ``Transaction``. The server hears of the transaction with its
+first statement. An autocommit transaction has no other, and that request commits it, too.
+
+The gateway keeps no rows. A ``Result`` only says where the next ones are, so a slow client holds
+memory nowhere but in the server's cursor.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import ceil
+
+from msgspec import Struct
+
+from rayft.actors.base.errors import NotDone, NotLeader
+from rayft.actors.database.databases.directory import DEFAULT_DATABASE
+from rayft.actors.database.gateway.cluster import error_texts
+from rayft.actors.database.gateway.cluster.client import Client
+from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
+from rayft.actors.database.gateway.session.failures import RequestFailed, leader_switched, rows_lost
+from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
+from rayft.actors.database.rpc.requests import (
+    Backup,
+    Begin,
+    Commit,
+    Discard,
+    Pull,
+    ReadPart,
+    Release,
+    Request,
+    Rollback,
+    Run,
+    Statement,
+)
+from rayft.bolt import status as codes
+from rayft.graph.gds.names import CHANGES_CATALOG
+
+__all__ = ["Result", "Transaction"]
+
+ROLLBACK_SECONDS_MAX = 5.0
+_NOT_COMMITTED = (Status.ABSENT, Status.NOT_LEADER)
+
+
+class Result(Struct):
+    """The newest reply about a statement's result, and the cursor that has its other rows."""
+
+    reply: Reply
+    cursor: int = 0
+    committed: bool = False  # the statement has written, and is committed
+
+
+class Transaction:
+    """A client's transaction at its gateway. Its methods are generators of steps.
+
+    They raise ``RequestFailed``, and what ``Delivery`` raises. ``begin`` describes the transaction,
+    and ``notify`` sends a server a request that has no reply.
+    """
+
+    __slots__ = (
+        "_client",
+        "_deadline",
+        "_delivery",
+        "_index",
+        "_notify",
+        "_term",
+        "_unwritten",
+        "begin",
+        "database",
+        "server",
+        "used",
+    )
+
+    def __init__(
+        self,
+        delivery: Delivery,
+        client: Client,
+        begin: Begin,
+        notify: Callable[[Request, int], None],
+    ) -> None:
+        delivery.check_open()
+        self.begin = begin
+        self.database = ""  # the real name of its database, once a server has begun it
+        self.server = 0  # the id of the server that has begun the transaction; 0 until then
+        self.used = False  # a statement has run on that server
+        self._delivery = delivery
+        self._client = client
+        self._notify = notify
+        self._term = 0  # the term in which that server must lead; 0 in read mode
+        self._deadline = delivery.view.clock() + delivery.queries.seconds(begin.timeout_ms)
+        self._index = 0  # the log index of the state that the transaction reads
+        self._unwritten = False  # the server has said that there is nothing to commit
+
+    def run(self, statement: Statement) -> Steps[Result]:
+        """Run a statement, and fetch the first rows that it asks for."""
+        self.used = True
+        try:
+            if not self.server:
+                reply = yield from self.open(statement)
+                if reply.head or self.begin.autocommit:  # servers of format 2 answer BEGIN alone
+                    return Result(reply, self.begin.id, reply.committed)
+            request = Run(transaction=self.begin.id, statement=statement)
+            return Result((yield from self._ask(request)), request.id)
+        except RequestFailed as error:
+            if error.detail != CHANGES_CATALOG or not self.begin.read_only:
+                raise
+        # Clients change projections in read mode, too. Only the leader can do that. The server
+        # that has refused has closed the transaction, which had written nothing.
+        self.forget()
+        begin, self.server = self.begin, 0
+        begin.read_only = begin.linearizable = begin.only_if_small = False
+        begin.catalog_only = True
+        return (yield from self.run(statement))
+
+    def open(self, statement: Statement | None = None, *, away: bool = False) -> Steps[Reply]:
+        """Have a server begin the transaction; with ``away``, a follower if there is one."""
+        begin, delivery = self.begin, self._delivery
+        left = self._deadline - delivery.view.clock()
+        if left <= 0:
+            raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.TIMED_OUT)
+        begin.statement, begin.timeout_ms = statement, ceil(left * 1000)
+        if begin.autocommit and not begin.read_only:
+            answer = yield from delivery.write(self._client, begin)
+        else:
+            answer = yield from delivery.read(self._client, begin, away=away)
+        begin.statement = None  # its parameters may be large
+        self.server = answer.server
+        self.database = self._checked(answer.reply).database or DEFAULT_DATABASE
+        if not begin.autocommit:
+            self._term = 0 if begin.read_only else answer.term
+            delivery.open_transactions.add(begin.id)
+        return answer.reply
+
+    def move_to(self, database: str) -> Steps[None]:
+        """Choose another database for a transaction in which no statement has run."""
+        assert not self.used
+        yield from self.rollback()
+        self.begin.database, self.database, self.server = database, "", 0
+
+    def back_up(self, statement: Statement) -> Steps[Result]:
+        """Run BACKUP DATABASE, on any server that has the transaction's bookmark."""
+        request = Backup(
+            statement=statement,
+            database=self.begin.database,
+            read_only=True,
+            bookmark=self.begin.bookmark,
+            timeout_ms=self.begin.timeout_ms,
+        )
+        answer = yield from self._delivery.read(self._client, request)
+        self.server = answer.server
+        return Result(self._checked(answer.reply), request.id)
+
+    def read_part(self, server: int, request: ReadPart) -> Steps[Result]:
+        """Read a part of a query's rows in another transaction's snapshot, which ``server`` has."""
+        self.server, request.timeout_ms = server, self.begin.timeout_ms
+        try:
+            reply = yield from self._delivery.ask(self._client, request, server)
+        except (ServerLost, TimeoutError):
+            raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST) from None
+        return Result(self._checked(reply), request.id)
+
+    def fetch(self, result: Result, rows: int | None) -> Steps[Reply]:
+        """Fetch up to ``rows`` more rows of a result: all for -1. None discards the rest."""
+        cursor = result.cursor
+        try:
+            result.reply = yield from self._ask(
+                Discard(cursor=cursor) if rows is None else Pull(cursor=cursor, rows=rows)
+            )
+        except (RequestFailed, NotDone) as error:
+            if result.committed:
+                raise rows_lost() from error
+            raise
+        return result.reply
+
+    def commit(self) -> Steps[int]:
+        """Commit an explicit transaction, and return the log index for its bookmark.
+
+        A transaction that has only read is committed in the gateway, unless its server may have
+        ended it.
+        """
+        if not self.server:
+            yield from self.open()
+        delivery, identity = self._delivery, self.begin.id
+        intact = identity in delivery.open_transactions and delivery.view.clock() < self._deadline
+        self.forget()
+        if self._unwritten and intact:
+            self._notify(Release(transaction=identity), self.server)
+            return self._index
+        request = Commit(transaction=identity)
+        reply = yield from delivery.commit(self._client, request, self.server, self._term)
+        if reply.status in _NOT_COMMITTED:
+            raise leader_switched()
+        return self._checked(reply).index
+
+    def rollback(self) -> Steps[None]:
+        """Roll an explicit transaction back. If its server is lost, nothing of it is left."""
+        self.forget()
+        if self.server:
+            request = Rollback(transaction=self.begin.id)
+            try:
+                yield from self._delivery.ask(
+                    self._client, request, self.server, seconds=ROLLBACK_SECONDS_MAX
+                )
+            except (ServerLost, TimeoutError):
+                pass
+
+    def forget(self) -> None:
+        """Drop what the gateway keeps of the transaction."""
+        self._delivery.open_transactions.discard(self.begin.id)
+
+    def _ask(self, request: Request) -> Steps[Reply]:
+        """Ask the server that has the transaction, and fail as soon as that server is lost."""
+        try:
+            reply = yield from self._delivery.ask(self._client, request, self.server, self._term)
+        except ServerLost:
+            raise leader_switched(read=self.begin.read_only) from None
+        except TimeoutError:
+            raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.NO_ANSWER) from None
+        return self._checked(reply)
+
+    def _checked(self, reply: Reply) -> Reply:
+        self._index, self._unwritten = reply.index, reply.unwritten
+        if reply.status in SUCCESSES:
+            return reply
+        if reply.status is Status.FAILED:
+            raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
+        raise NotLeader(error_texts.NO_LEADER)

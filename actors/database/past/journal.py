@@ -1,0 +1,77 @@
+"""A journal: the write sets that lead from a retained root to each later state.
+
+It has one record for each log entry that wrote to the database::
+
+    log index i64, time in ms i64, nodes i64, relationships i64; per write set: length u32 | bytes
+
+The records are kept in a ``ChangeLog``, which compresses them in segments. Checkpoints store that
+as a part of an otherwise empty root, and so write only the new segments.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from rayft.actors.database.storage.roots import StoredRoot, opened
+from rayft.graph.storage.cdc.change_log import ChangeLog, Segment
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode
+
+__all__ = ["Mark", "appended", "as_root", "in_memory", "journal_in", "records", "write_sets_of"]
+
+_MARK: Final = struct.Struct("<qqqq")
+_LENGTH: Final = struct.Struct("<I")
+
+
+class Mark(NamedTuple):
+    """Where a state of a graph begins in the log, and how large the graph is then."""
+
+    log_index: int
+    time_ms: int  # since 1970; never less than that of an earlier state
+    nodes: int = 0
+    relationships: int = 0
+
+
+def appended(journal: ChangeLog, mark: Mark, write_sets: Sequence[bytes]) -> ChangeLog:
+    """The journal with a record of the write sets that lead to the state at ``mark``."""
+    parts = [_MARK.pack(*mark)]
+    for encoded in write_sets:
+        parts += _LENGTH.pack(len(encoded)), encoded
+    return journal.appended(b"".join(parts))
+
+
+def records(journal: ChangeLog) -> Iterator[tuple[Mark, bytes]]:
+    """Yield each record with its mark, the oldest first. Raises ``CorruptionError``."""
+    for _, record in journal.transactions(0):
+        yield Mark(*_MARK.unpack_from(record)), record
+
+
+def write_sets_of(record: bytes) -> Iterator[WriteSet]:
+    """Decode the write sets of a record."""
+    end = _MARK.size
+    while end < len(record):
+        start = end + _LENGTH.size
+        end = start + _LENGTH.unpack_from(record, end)[0]
+        yield decode(record[start:end])
+
+
+def as_root(journal: ChangeLog) -> Root:
+    """The form in which a checkpoint can store a journal."""
+    root = Root.empty()
+    root.changes = journal
+    return root
+
+
+def journal_in(root: Root | StoredRoot | None) -> ChangeLog:
+    """The journal that ``as_root`` has wrapped. An empty one need not be stored."""
+    return ChangeLog() if root is None else opened(root).changes
+
+
+def in_memory(journal: ChangeLog) -> ChangeLog:
+    """A copy of a stored journal that keeps none of a checkpoint's files open."""
+    segments = (Segment(s.first, s.count, s.size, s.packed) for s in journal.segments)
+    return replace(journal, segments=tuple(segments))

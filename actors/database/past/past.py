@@ -1,0 +1,257 @@
+"""One database's past: a run of *periods*, each a retained root and the journal behind it.
+
+A period ends when replaying its journal would take about two seconds. The write that ends it is not
+journaled: the graph after it is retained instead, which costs a fork. So a bulk load, a mass
+deletion or a new index is never replayed.
+
+Servers may divide a past into different periods. What they agree on is ``Past.oldest``, which only
+log entries move, and that they have every state from there on.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from msgspec import Struct, msgpack
+
+from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.past.journal import (
+    Mark,
+    appended,
+    as_root,
+    in_memory,
+    journal_in,
+    records,
+)
+from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
+from rayft.actors.database.storage.checkpoint import StoredGraph
+from rayft.actors.database.storage.roots import StoredRoot
+from rayft.graph.storage.cdc.change_log import ChangeLog
+from rayft.graph.storage.projections import Catalog
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.writes.growth import data_bytes
+
+__all__ = ["Past", "Period", "database_of", "reset_root", "retained"]
+
+# The work of replaying a journal, in units of about a microsecond.
+WORK_MAX = 2_000_000
+_ROW_WORK: Final = 8
+_STEP_WORK: Final = 24
+_BYTES_PER_WORK: Final = 8
+
+# The numbers of a past's roots in checkpoints: one list of periods, and two roots for each period.
+_NUMBERS_PER_DATABASE: Final = 2**28
+
+
+class Period(Struct, array_like=True, gc=False):
+    """The states from a retained root up to the next one."""
+
+    serial: int  # counts a database's periods from 1
+    start: Mark  # of the retained root
+    end: Mark  # of the newest state
+    graph_bytes: int  # an estimate of the retained root's whole size
+    work: int = 0  # of replaying the journal
+    first_ms: int = 0  # the time of the journal's first record
+
+
+class _Stored(Struct, array_like=True):
+    oldest: Mark
+    periods: tuple[Period, ...]
+
+
+def database_of(number: int) -> int:
+    """The number of the database whose past has the root with this number."""
+    return (FIRST_NUMBER - number) // _NUMBERS_PER_DATABASE
+
+
+def retained(root: Root) -> Root:
+    """A fork of a graph without what the past leaves out: its projections and its change log."""
+    fork = root.fork()
+    fork.changes, fork.projections = ChangeLog(), Catalog()
+    return fork
+
+
+def reset_root(earlier: Root, present: Root) -> Root:
+    """The graph that a reset leaves: an earlier one, which gives out no id for a second time."""
+    root = earlier.fork()
+    root.skip_ids_of(present)
+    root.projections = present.projections
+    return root
+
+
+class Past:
+    """The states that the database with a number has had, from ``oldest`` on.
+
+    Only the state machine's thread changes it. Any thread may use ``latest`` and ``marks``.
+    """
+
+    def __init__(self, number: int, shelf: Shelf) -> None:
+        self.number = number
+        self.oldest = Mark(0, 0)
+        self.periods: tuple[Period, ...] = ()
+        self.sizes: dict[int, int] = {}  # the bytes of periods by their serials (``space.py``)
+        self.measured = b""  # the ``stored_name`` that those are for
+        self._shelf = shelf
+        self._open = 0, ChangeLog()  # the serial and the journal of the last period
+
+    @property
+    def latest(self) -> Mark:
+        """Where the present state of the database began."""
+        return self.periods[-1].end
+
+    # ----------------------------------------------------------------- recording
+
+    def restart(self, index: int, time_ms: int, root: Root) -> None:
+        """Let the past begin with the graph ``root``, which a log entry has left."""
+        self.retain(index, time_ms, root)
+        self.forget(self.latest)
+
+    def retain(self, index: int, time_ms: int, root: Root) -> None:
+        """Begin a period with the graph ``root``, which a log entry has left."""
+        self._begin_period(self._mark(index, time_ms, root), root)
+
+    def record(self, index: int, time_ms: int, write_sets: Sequence[bytes], root: Root) -> None:
+        """Record that a log entry has applied write sets, and has left the graph ``root``."""
+        period, kept = self.periods[-1], []
+        work = period.work + sum(map(len, write_sets)) // _BYTES_PER_WORK
+        for encoded in write_sets if work <= WORK_MAX else ():
+            write_set = decode(encoded)
+            if write_set.steps:
+                work += _work(write_set, root)
+                has_more = write_set.capture or write_set.projections
+                kept.append(encode(WriteSet(write_set.steps)) if has_more else encoded)
+        if work > WORK_MAX:
+            self.retain(index, time_ms, root)
+        elif kept:
+            mark = self._mark(index, time_ms, root)
+            self._open = period.serial, appended(self._open[1], mark, kept)
+            period.end, period.work, period.first_ms = mark, work, period.first_ms or mark.time_ms
+
+    def _mark(self, index: int, time_ms: int, root: Root) -> Mark:
+        # The log's times are rounded down. No state may have a write from after its moment.
+        time_ms = max(time_ms + 1, self.latest.time_ms if self.periods else 0)
+        return Mark(index, time_ms, root.node_count, root.relationship_count)
+
+    def end_period(self, present: Root) -> None:
+        """Retain the present graph, so that the states before it can be forgotten."""
+        if self.periods[-1].end != self.periods[-1].start:
+            self._begin_period(self.latest, present)
+
+    def _begin_period(self, start: Mark, root: Root) -> None:
+        serial, fork = self._open[0] + 1, retained(root)
+        self._save_journal()
+        self._shelf.put(self._numbers(serial)[0], fork)
+        self._open = serial, ChangeLog()
+        self.periods = (*self.periods, Period(serial, start, start, data_bytes(fork)))
+
+    def forget(self, oldest: Mark) -> None:
+        """Forget the states before ``oldest``, and let go of the periods that have no others."""
+        self.oldest = max(self.oldest, oldest)
+        count = max(self._place(Position.at_index(oldest.log_index)), 0)
+        self._release(self.periods[:count])
+        self.periods = self.periods[count:]
+
+    def drop(self) -> None:
+        """Let go of everything. The past must not be used afterwards."""
+        self._release(self.periods)
+        self._shelf.remove(self._numbers(0)[0])
+
+    def _release(self, periods: Sequence[Period]) -> None:
+        for period in periods:
+            for number in self._numbers(period.serial):
+                self._shelf.remove(number)
+
+    # ----------------------------------------------------------------- reading
+
+    def _place(self, position: Position) -> int:
+        """The place of the period that has a position; -1 if that is before all of them."""
+        return (
+            bisect_left(self.periods, True, key=lambda p: not position.includes(*p.start[:2])) - 1
+        )
+
+    def period_at(self, position: Position) -> tuple[Period, Mark | None]:
+        """The period that has a position, and the start of the next one if there is one."""
+        place = self._place(position)
+        assert place >= 0, "callers compare the position with the oldest state"
+        period, *later = self.periods[place : place + 2]
+        return period, later[0].start if later else None
+
+    def roots_of(self, period: Period) -> list[Root | StoredRoot | None]:
+        """A period's retained root and its journal, as a checkpoint has them or will get them."""
+        return [self._shelf.get(number) for number in self._numbers(period.serial)]
+
+    def journal_of(self, period: Period) -> Root | StoredRoot | None:
+        """The root that wraps a period's journal, with its newest records."""
+        serial, journal = self._open
+        return as_root(journal) if period.serial == serial else self.roots_of(period)[1]
+
+    def marks(self) -> Iterator[Mark]:
+        """Yield the marks of all states, the newest first. Raises ``CorruptionError``."""
+        last = None
+        for period in reversed(self.periods):
+            journaled = [mark for mark, _ in records(journal_in(self.journal_of(period)))]
+            for mark in (*reversed(journaled), period.start):
+                if mark.log_index < self.oldest.log_index:
+                    return
+                if mark != last:
+                    yield (last := mark)
+
+    # ----------------------------------------------------------------- checkpoints
+
+    def _numbers(self, serial: int) -> tuple[int, int]:
+        """The numbers of a period's root and journal. The serial 0 has the list of periods."""
+        place = serial and 1 + serial % (_NUMBERS_PER_DATABASE // 2 - 1)
+        number = FIRST_NUMBER - self.number * _NUMBERS_PER_DATABASE - 2 * place
+        return number, number - 1
+
+    def _save_journal(self) -> None:
+        serial, journal = self._open
+        if journal != ChangeLog():
+            self._shelf.put(self._numbers(serial)[1], as_root(journal))
+
+    def save(self) -> None:
+        """Put the list of periods and the open journal on the shelf, for a checkpoint."""
+        self._save_journal()
+        listed = msgpack.encode(_Stored(self.oldest, self.periods))
+        self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
+
+    def move_to(self, shelf: Shelf) -> None:
+        """Put this past's roots on another shelf, and use that one from now on."""
+        for number in (n for period in self.periods for n in self._numbers(period.serial)):
+            if (root := self._shelf.get(number)) is not None:
+                shelf.put(number, root)
+        self._shelf = shelf
+
+    def exchange_root(self, period: Period, equal: Root | StoredRoot) -> None:
+        """Replace a period's retained root by one with the same contents."""
+        self._shelf.put(self._numbers(period.serial)[0], equal)
+
+    @property
+    def stored_name(self) -> bytes:
+        """A hash that changes when a checkpoint stores another past; empty if none has one."""
+        listed = self._shelf.stored.get(self._numbers(0)[0])
+        return listed.top if isinstance(listed, StoredGraph) else b""
+
+    def stored_roots(self) -> dict[int, list[Root | StoredRoot | None]]:
+        """What the newest checkpoint has of each period, by its serial."""
+        stored = self._shelf.stored
+        return {p.serial: list(map(stored.get, self._numbers(p.serial))) for p in self.periods}
+
+    def load(self) -> bool:
+        """Take what ``save`` has left on the shelf; return whether there was anything."""
+        for _, listed in journal_in(self._shelf.get(self._numbers(0)[0])).transactions(0):
+            stored = msgpack.decode(listed, type=_Stored)
+            self.oldest, self.periods = stored.oldest, stored.periods
+            last = self.periods[-1]
+            self._open = last.serial, in_memory(journal_in(self.roots_of(last)[1]))
+        return bool(self.periods)
+
+
+def _work(write_set: WriteSet, root: Root) -> int:
+    """The work of applying a write set. A change of the schema may read the whole graph."""
+    rows = root.node_count + root.relationship_count if write_set.has_schema else write_set.rows
+    return _ROW_WORK * rows + _STEP_WORK * len(write_set.steps)

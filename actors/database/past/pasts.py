@@ -1,0 +1,142 @@
+"""The pasts of all databases of a server, and the few states that were built from them lately."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import Final
+
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.past.journal import Mark
+from rayft.actors.database.past.past import Past, database_of, retained
+from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
+from rayft.actors.database.past.states import END_OF_TIME, Recipe, State
+from rayft.actors.database.storage.damage import DamageError
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.store import Root
+
+__all__ = ["Pasts"]
+
+# Each holds the changes of up to one period in memory.
+BUILT_STATES_MAX: Final = 4
+
+
+class Pasts:
+    """The past of each database that keeps one, by the database's number.
+
+    It belongs to the state machine's thread. Any thread may call ``get``.
+    """
+
+    def __init__(self) -> None:
+        self.shelf = Shelf()
+        self.damaged: set[int] = set()  # the databases whose pasts could not be loaded
+        self._by_number: dict[int, Past] = {}
+        self._unsaved: dict[Past, None] = {}  # an ordered set
+        self._built: dict[State, bool] = {}  # whether each was used lately; the newest is last
+
+    def __bool__(self) -> bool:
+        return bool(self._by_number)
+
+    def get(self, number: int) -> Past | None:
+        return self._by_number.get(number)
+
+    def to_change(self, number: int) -> Past | None:
+        """Like ``get``, for a caller that changes the past."""
+        if (past := self._by_number.get(number)) is not None:
+            self._unsaved[past] = None
+        return past
+
+    def in_turn(self, count: int) -> list[Past]:
+        """Up to ``count`` pasts. Each call goes on where the last one has ended."""
+        found = list(islice(self._by_number.values(), count))
+        if len(found) < len(self._by_number):  # other threads must find each of them meanwhile
+            self._by_number = dict(islice(self._by_number.items(), count, None)) | self._by_number
+        return found
+
+    def begin(self, number: int, index: int, time_ms: int, root: Root) -> None:
+        """Let a database's past begin with ``root``. An earlier one must have ended."""
+        past = Past(number, self.shelf)
+        past.restart(index, time_ms, root)
+        self._by_number[number], self._unsaved[past] = past, None
+
+    def end(self, number: int) -> None:
+        """Erase a database's past, if it has one."""
+        if number in self.damaged:
+            self.damaged.remove(number)
+            for root in self.shelf.stored:
+                if root <= FIRST_NUMBER and database_of(root) == number:
+                    self.shelf.remove(root)
+        if (past := self._by_number.pop(number, None)) is not None:
+            past.drop()
+            self._unsaved.pop(past, None)
+            self._built = {state: used for state, used in self._built.items() if state.past != past}
+
+    def take_over(self, number: int, others: Pasts) -> None:
+        """Replace a database's past by the one in ``others``, which loses it."""
+        self.end(number)
+        if (past := others._by_number.pop(number, None)) is not None:
+            past.move_to(self.shelf)
+            self._by_number[number], self._unsaved[past] = past, None
+
+    # ----------------------------------------------------------------- states
+
+    def find(self, past: Past, position: Position, present: Root, index: int) -> State | Recipe:
+        """The state at a position, or how to build it. ``present`` is the graph as of ``index``."""
+        if position.includes(*past.latest[:2]):
+            return State(past, retained(present), past.latest, Mark(index + 1, END_OF_TIME))
+        period, end = past.period_at(position)
+        root, start = past.roots_of(period)[0], period.start
+        for state in self._built:
+            if state.past is past and state.is_at(position):
+                self.remember(state)
+                return state
+            if state.past is past and state.start > start and position.includes(*state.start[:2]):
+                root, start = state.root, state.start
+        assert root is not None, "a period has its root until it is forgotten"
+        journal = past.journal_of(period)
+        return Recipe(past, position, root, start, journal, end or past.latest, present)
+
+    def root_at(self, record: DatabaseRecord, index: int, present: Root) -> Root:
+        """A database's graph at a log index that an entry names. Raises ``GraphError``."""
+        if record.number in self.damaged:
+            raise DamageError(f"the past of the database '{record.name}' is damaged")
+        past = self.get(record.number)
+        if past is None or index < past.oldest.log_index:
+            raise GraphError(
+                f"it needs the database '{record.name}' as it was at log index {index}, which is "
+                "earlier than the state that was loaded"
+            )
+        found = self.find(past, Position.at_index(index), present, index)
+        return (found.build() if isinstance(found, Recipe) else found).root.fork()
+
+    def remember(self, state: State) -> None:
+        """Keep a built state for the next transactions, in place of the least recently used."""
+        if self.get(state.past.number) is state.past:
+            self._built.pop(state, None)
+            self._built[state] = True
+            if len(self._built) > BUILT_STATES_MAX:
+                del self._built[next(iter(self._built))]
+
+    def drop_unused(self) -> None:
+        """Let go of the built states that were not used since the last call."""
+        self._built = {state: False for state, used in self._built.items() if used}
+
+    # ----------------------------------------------------------------- checkpoints
+
+    def save(self) -> None:
+        """Put all that has changed on the shelf, for a checkpoint."""
+        for past in self._unsaved:
+            past.save()
+        self._unsaved.clear()
+
+    def restore(self, records: Iterable[DatabaseRecord]) -> None:
+        """Take the pasts of these databases from the shelf, which has restored a checkpoint."""
+        found, self.damaged = {}, set()
+        for past in (Past(record.number, self.shelf) for record in records if record.past_seconds):
+            try:
+                if past.load():
+                    found[past.number] = past
+            except CorruptionError:
+                self.damaged.add(past.number)
+        self._by_number, self._unsaved, self._built = found, {}, {}

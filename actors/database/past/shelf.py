@@ -1,0 +1,49 @@
+"""Where the roots of all pasts are kept: in memory until a checkpoint has them, then only there."""
+
+from __future__ import annotations
+
+from rayft.actors.database.storage.roots import Changes, Roots, StoredRoot
+from rayft.graph.storage.store import Root
+
+__all__ = ["FIRST_NUMBER", "Shelf"]
+
+FIRST_NUMBER = -(2**41)  # of the roots on a shelf. The others have lower ones.
+
+
+class Shelf:
+    """Roots that never change, under numbers that no database has.
+
+    Only the state machine's thread changes it. Any thread may call ``get``.
+    """
+
+    def __init__(self) -> None:
+        self.stored: Roots = {}  # of the newest checkpoint
+        self.changes: dict[int, Root | StoredRoot | None] = {}  # since then; None if removed
+        self.removed_count = 0
+
+    def get(self, number: int) -> Root | StoredRoot | None:
+        try:
+            return self.changes[number]
+        except KeyError:
+            return self.stored.get(number)
+
+    def put(self, number: int, root: Root | StoredRoot) -> None:
+        self.changes[number] = root
+
+    def remove(self, number: int) -> None:
+        self.changes[number] = None
+        self.removed_count += 1
+
+    def set_saved(self, changes: Changes, stored: Roots) -> None:
+        """Record that a checkpoint with ``changes`` was written, and has the roots ``stored``."""
+        self.stored = stored
+        self.changes = {
+            number: root
+            for number, root in self.changes.items()
+            if number not in changes or changes[number] is not root
+        }
+
+    def restore(self, stored: Roots, unsaved: Roots) -> None:
+        """Take the roots of a snapshot in place of all others."""
+        self.stored = stored
+        self.changes = {number: unsaved[number] for number in unsaved if number <= FIRST_NUMBER}

@@ -1,0 +1,70 @@
+"""The space that a past takes, and which of its states are to be forgotten.
+
+Space is measured in the newest checkpoint. A block counts for the newest period that has it, and
+for none if the present graph has it. So forgetting the oldest period frees just its bytes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Final
+
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.past.journal import Mark
+from rayft.actors.database.past.past import Past
+from rayft.actors.database.storage.checkpoint import StoredGraph
+from rayft.graph.storage.base.blocks import blocks_of
+
+__all__ = ["limit_of", "measure", "oldest_to_keep", "used_bytes"]
+
+# Without the option pastLimit, a past may take this and twice its largest graph. So the state
+# before the deletion of a whole graph is kept, whatever its size.
+_DEFAULT_BYTES: Final = 2**30
+_DEFAULT_GRAPHS: Final = 2
+
+
+def measure(
+    present: object, periods: Mapping[int, Sequence[object]], check: Callable[[], None]
+) -> dict[int, int]:
+    """The bytes of each period, given its roots by its serial. Only stored roots count.
+
+    Any thread may call it. It reads no blocks but directories. Raises ``CorruptionError``.
+    """
+    seen: set[bytes] = set()
+
+    def new_bytes(root: object) -> int:
+        if not isinstance(root, StoredGraph):
+            return 0
+        size, checkpoint = 0, root.checkpoint
+        for name in blocks_of(root.top, checkpoint, seen):
+            check()
+            row = checkpoint.table.get(name)
+            size += 0 if row is None else row.size
+        return size
+
+    new_bytes(present)
+    return {serial: sum(map(new_bytes, periods[serial])) for serial in sorted(periods)[::-1]}
+
+
+def used_bytes(past: Past) -> int:
+    """The bytes that a past took when it was last measured, less what was forgotten since."""
+    return sum([past.sizes.get(period.serial, 0) for period in past.periods])
+
+
+def limit_of(record: DatabaseRecord, past: Past) -> int:
+    """The bytes that a database's past may take."""
+    largest = max(period.graph_bytes for period in past.periods)
+    return record.past_bytes_max or _DEFAULT_BYTES + _DEFAULT_GRAPHS * largest
+
+
+def oldest_to_keep(record: DatabaseRecord, past: Past, now_ms: int) -> Mark:
+    """The first state of the oldest period that the database's retention and limit allow."""
+    excess = used_bytes(past) - limit_of(record, past)
+    ends = [*(period.start for period in past.periods[1:]), past.latest]
+    oldest = past.oldest
+    for period, end in zip(past.periods, ends, strict=True):
+        if excess <= 0 and end.time_ms >= now_ms - 1000 * record.past_seconds:
+            break
+        excess -= past.sizes.get(period.serial, 0)
+        oldest = max(oldest, end)
+    return oldest

@@ -1,0 +1,148 @@
+"""States of the past: which positions can be read, and how the graph at one is built."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain, pairwise
+from typing import Any, Final, NamedTuple
+
+from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.databases.positions import Position, datetime_of
+from rayft.actors.database.past.journal import Mark, journal_in, records, write_sets_of
+from rayft.actors.database.past.past import Past
+from rayft.actors.database.storage.roots import StoredRoot, opened
+from rayft.bolt import status as codes
+from rayft.graph.branches.sharing import index_from
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
+
+__all__ = ["END_OF_TIME", "Recipe", "State", "Window", "listed_states", "not_kept"]
+
+END_OF_TIME: Final = 2**62
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class State:
+    """The graph that a database had from ``start`` until ``end``. Nobody changes ``root``."""
+
+    past: Past
+    root: Root
+    start: Mark
+    end: Mark  # the start of the next state
+
+    @property
+    def last_index(self) -> int:
+        """The highest log index at which the database is known to have had this graph."""
+        return self.end.log_index - 1
+
+    def is_at(self, position: Position) -> bool:
+        return position.includes(*self.start[:2]) and not position.includes(*self.end[:2])
+
+
+@dataclass(frozen=True, slots=True)
+class Recipe:
+    """All that it takes to build the state at ``position``, in any thread."""
+
+    past: Past
+    position: Position
+    root: Root | StoredRoot  # the graph at ``start``, which is no later than the position
+    start: Mark
+    journal: Root | StoredRoot | None
+    end: Mark  # the start of the state behind the journal's last one
+    present: Root  # the committed graph
+
+    def build(self, check: Callable[[], None] = lambda: None) -> State:
+        """Replay the journal up to the position. ``check`` is called often, and may raise."""
+        # Search indexes are not stored. Building them for each state could take minutes.
+        root = opened(self.root, partial(index_from, self.present)).fork()
+        root.database = self.present.database
+        start, end = self.start, self.end
+        for mark, record in records(journal_in(self.journal)):
+            if not self.position.includes(*mark[:2]):
+                end = mark
+                break
+            if mark.log_index > start.log_index:
+                check()
+                for write_set in write_sets_of(record):
+                    root.apply(write_set)
+                start = mark
+        return State(self.past, root, start, end)
+
+
+class Window(NamedTuple):
+    """The part of a database's past that clients may read at the time ``now_ms``."""
+
+    record: DatabaseRecord
+    past: Past
+    now_ms: int
+
+    @property
+    def oldest_ms(self) -> int:
+        return max(self.past.oldest.time_ms, self.now_ms - 1000 * self.record.past_seconds)
+
+    def check_position(self, position: Position, applied_index: int) -> None:
+        """Raise ``GraphError`` if a position is in the future, or is known to be too old."""
+        if position.is_index and position.value > applied_index:
+            raise _unavailable(
+                f"The bookmark {position.text} is in the future: this cluster's newest one is "
+                f"{Position.at_index(applied_index).text}. Use a bookmark of this cluster"
+            )
+        if not position.is_index and position.value > max(self.now_ms, self.past.latest.time_ms):
+            raise _unavailable(
+                f"The moment {position.text.upper()} is in the future: the server's clock shows "
+                f"{_text(self.now_ms)}. Name an earlier moment, and check its time zone"
+            )
+        if not position.includes(self.past.oldest.log_index, self.oldest_ms):
+            raise self._too_old(position)
+
+    def check_state(self, state: State, position: Position) -> None:
+        """Raise ``GraphError`` if a state has been forgotten, or its time is over."""
+        is_forgotten = state.past is not self.past or state.last_index < self.past.oldest.log_index
+        if is_forgotten or state.end.time_ms < self.oldest_ms:
+            raise self._too_old(position)
+
+    def _too_old(self, position: Position) -> GraphError:
+        name = self.record.name
+        remedy = "ALTER DATABASE with the option pastRetention keeps more from now on"
+        if self.oldest_ms == self.past.oldest.time_ms:
+            remedy = (
+                "Its past was switched on, erased or restored then, or had reached its pastLimit"
+            )
+        text = position.text if position.is_index else position.text.upper()
+        return _unavailable(
+            f"The database '{name}' does not have its state of {text}: the oldest moment that can "
+            f"be read is {_text(self.oldest_ms)}. {remedy}. Name a later moment, or restore a "
+            "backup"
+        )
+
+
+def listed_states(window: Window) -> Iterator[tuple[Any, ...]]:
+    """Yield a row of ``rayft.past.states`` for each state that can be read, the newest first."""
+    for mark, earlier in pairwise(chain(window.past.marks(), [None])):
+        assert mark is not None, "only the last one is"
+        row = datetime_of(mark.time_ms), bookmark_of(mark.log_index)
+        if earlier is None or mark.time_ms < window.oldest_ms:
+            yield *row, None, mark.nodes, mark.relationships, None, None
+            return
+        changes = mark.nodes - earlier.nodes, mark.relationships - earlier.relationships
+        yield *row, bookmark_of(earlier.log_index), mark.nodes, mark.relationships, *changes
+
+
+def not_kept(name: str) -> GraphError:
+    """The error for a position in a database that keeps no past."""
+    return _unavailable(
+        f"The database '{name}' does not keep its past. To keep it from now on, run: ALTER "
+        f"DATABASE `{name}` SET OPTION pastRetention '1 day'"
+    )
+
+
+def _unavailable(what: str) -> GraphError:
+    return GraphError(f"{what}. Nothing was done.", code=codes.PAST_UNAVAILABLE)
+
+
+def _text(time_ms: int) -> str:
+    text: str = datetime_of(time_ms).to_native().isoformat(timespec="milliseconds")
+    return text.replace("+00:00", "Z")

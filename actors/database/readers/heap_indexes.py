@@ -1,0 +1,90 @@
+"""Keeps a reader's graphs free of the indexes that live in the heap.
+
+Text, point, vector and full-text indexes are not in a checkpoint's files. Each reader would build
+its own, and build it again after each checkpoint. So a reader has empty stand-ins for them, and
+leaves the statements that may search one to its server.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, NoReturn
+
+from rayft.actors.database.storage.roots import StoredRoot, StoredRoots
+from rayft.bolt import status as codes
+from rayft.graph.algorithms.procedures import algorithm_procedures
+from rayft.graph.cypher.compiler import walk
+from rayft.graph.cypher.plan import IndexArea, IndexSearch
+from rayft.graph.engine import Prepared
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import Lender
+from rayft.graph.values.vector import Vector
+
+__all__ = ["WithoutHeapIndexes", "drop_heap_indexes", "may_search_heap_index"]
+
+_ALGORITHMS = frozenset(algorithm_procedures())
+
+
+class _AbsentIndex(Index):
+    """An index that takes no entries, and refuses every search."""
+
+    __slots__ = ()
+
+    def key(self, values: Sequence[Any]) -> None:
+        return None
+
+    def keys(self, columns: Sequence[Vector]) -> list[Key | None]:
+        return [None] * len(columns[0])
+
+    def wait(self, check: Callable[[], None]) -> NoReturn:
+        raise GraphError(
+            f"The query has turned out to need the index '{self.info.name}', which the reader that "
+            "ran it does not have. Run it again; the server will then run it.",
+            code=codes.LEADER_SWITCH,
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class _Graph:
+    stored: StoredRoot
+
+    def open(self, lend: Lender | None = None) -> Root:
+        return self.stored.open(lambda _, info: _AbsentIndex(info))
+
+
+class WithoutHeapIndexes(StoredRoots):
+    """The graphs of a checkpoint, which open with stand-ins for their heap indexes."""
+
+    def __init__(self, graphs: StoredRoots) -> None:
+        self._graphs = graphs
+
+    def __getitem__(self, number: int) -> StoredRoot:
+        return _Graph(self._graphs[number])
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self._graphs)
+
+    def __len__(self) -> int:
+        return len(self._graphs)
+
+
+def drop_heap_indexes(root: Root) -> None:
+    """Exchange the heap indexes that log entries have made in ``root`` for stand-ins."""
+    for index in root.schema.shared:
+        if not isinstance(index, _AbsentIndex):
+            root.schema = root.schema.replaced(_AbsentIndex(index.info))
+
+
+def may_search_heap_index(prepared: Prepared, root: Root) -> bool:
+    """Whether a statement's plan for ``root`` uses a heap index, or calls what could."""
+    if not root.schema.shared:
+        return False
+    calls = prepared.shape.analysed.calls - _ALGORITHMS
+    if not all(name.startswith("gds.") for name in calls):
+        return True
+    plan = prepared.shape.executable(root).plan
+    return any(isinstance(node, IndexSearch | IndexArea) for node in walk(plan))

@@ -1,0 +1,79 @@
+"""A reader's copy of the replicated state: the newest checkpoint, and the log entries behind it."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+
+from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.readers.heap_indexes import WithoutHeapIndexes, drop_heap_indexes
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.roots import StoredRoots
+from rayft.actors.database.storage.snapshots import SnapshotStore, mark_of
+from rayft.actors.raft.messages import Entry
+
+__all__ = ["LogFollower"]
+
+
+class LogFollower:
+    """Applies a server's committed entries, as far as it is told to. One thread owns it.
+
+    ``snapshots`` is the server's store, opened read-only. ``replica`` is another object after each
+    ``open_checkpoint``.
+    """
+
+    def __init__(self, snapshots: SnapshotStore) -> None:
+        self.replica = Replica()
+        self._snapshots = snapshots
+        self._checkpoint_index = 0
+        self._pending: deque[Entry] = deque()
+        self._written_at: dict[int, int] = {}  # by database: its last write behind the checkpoint
+
+    @property
+    def fetched_index(self) -> int:
+        """The index of the last entry that is here, applied or not."""
+        return self.replica.applied_index + len(self._pending)
+
+    def open_checkpoint(self, index_max: int) -> bool:
+        """Begin anew from a newer checkpoint, if there is one of at most ``index_max``.
+
+        Returns whether there was one. The entries behind it must then be fetched again.
+        """
+        name = self._snapshots.newest()
+        if name is None or not self._checkpoint_index < mark_of(name)[0] <= index_max:
+            return False
+        try:
+            meta, roots = self._snapshots.read(name)
+        except (FileNotFoundError, DirectoryRefused):
+            if self._snapshots.newest() == name:
+                raise
+            return False  # the server has replaced it just now
+        assert isinstance(roots, StoredRoots), "a server with an image starts no reader"
+        replica = Replica()
+        replica.restore(meta, WithoutHeapIndexes(roots))
+        self.replica, self._checkpoint_index = replica, meta.index
+        self._pending.clear()
+        self._written_at = {}
+        return True
+
+    def add(self, entries: Sequence[Entry]) -> None:
+        """Keep the entries that follow ``fetched_index``, until they are to be applied."""
+        self._pending.extend(entries)
+
+    def apply_until(self, index: int) -> None:
+        """Apply the entries up to ``index``, as far as they are here."""
+        replica, pending = self.replica, self._pending
+        written = replica.databases.unswept
+        while pending and replica.applied_index < index:
+            replica.apply(pending.popleft())
+            for database in written:
+                self._written_at[database.record.number] = replica.applied_index
+                drop_heap_indexes(database.head)
+            written.clear()
+
+    def view(self, database: Database, index: int) -> View | None:
+        """A database's graph as of an applied index; None if it may have changed since."""
+        if index < self._written_at.get(database.record.number, self._checkpoint_index):
+            return None
+        return View(database.view(), index)

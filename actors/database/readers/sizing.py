@@ -1,0 +1,63 @@
+"""How many readers a server should have, from the machine's cores and from its long reads."""
+
+from __future__ import annotations
+
+import os
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from math import ceil
+from pathlib import Path
+
+from rayft.actors.platform.process_memory import cgroup_folders
+
+__all__ = ["Demand", "readers_max", "usable_cores"]
+
+# Where a server may have so many readers, one runs without any load: for the first long read.
+PLENTY = 4
+# The weight of one look in the average number of long reads that run at a time.
+WEIGHT = 0.25
+# So much of that average gets no reader. It is more than one look at one read can add.
+SLACK = 0.3
+# A reader is kept for so long after it was last needed.
+KEPT_SECONDS = 300.0
+
+
+def usable_cores(root: Path = Path("/")) -> int:
+    """The cores on which this process may run, or the lowest quota of its cgroups, rounded down."""
+    affinity = getattr(os, "sched_getaffinity", None)
+    cores = len(affinity(0)) if affinity else os.cpu_count() or 1
+    return max(min([cores, *_quotas(root)]), 1)
+
+
+def _quotas(root: Path) -> Iterator[int]:
+    for version, folder in cgroup_folders("cpu", root):
+        names = ("cpu.max",) if version == 2 else ("cpu.cfs_quota_us", "cpu.cfs_period_us")
+        with suppress(OSError, ValueError):  # "max" is no limit, and so is -1
+            quota, period = map(int, " ".join((folder / n).read_text() for n in names).split())
+            if quota > 0:
+                yield quota // period
+
+
+def readers_max(cores: int, servers: int) -> int:
+    """The most readers for each of a machine's ``servers``, which leave gateways one core."""
+    return max((cores - 1) // servers - 1, 0)
+
+
+class Demand:
+    """Turns regular looks at the number of running long reads into a number of readers."""
+
+    def __init__(self) -> None:
+        self._average = 0.0
+        self._peaks: deque[tuple[float, int]] = deque()  # when, and how many; fewer towards the end
+
+    def wanted(self, running: int, most: int, now: float) -> int:
+        """Take one look into account, and return how many of at ``most`` readers are wanted."""
+        self._average += WEIGHT * (running - self._average)
+        needed, peaks = ceil(self._average - SLACK), self._peaks
+        while peaks and peaks[-1][1] <= needed:
+            peaks.pop()
+        peaks.append((now, needed))
+        while now - peaks[0][0] > KEPT_SECONDS:
+            peaks.popleft()
+        return min(max(peaks[0][1], int(most >= PLENTY)), most)

@@ -1,0 +1,301 @@
+"""Calls to actors of another Ray cluster, by way of the server on their host.
+
+A Ray handle works inside one Ray cluster alone. A host that cannot reach Ray's head runs a Ray of
+its own, and its server and gateways must still be known to those of the other hosts, and hear of
+them. So there a ``RemoteActor`` stands for a handle: ``actor.method.remote(...)`` goes through the
+port at which the actor's server listens for other hosts, and that server, the ``Switchboard``,
+passes it on to the actor by Ray.
+
+Only what introduces actors and watches them comes this way; requests and Raft's messages have
+channels of their own. Who calls proves that it knows the cluster's Ray token, which would let it
+run programs by Ray. Here it can call a few methods, with plain values: what is unpickled are those
+and the two classes below.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hmac
+import io
+import itertools
+import pickle
+import threading
+import time
+from collections.abc import Callable, Generator, Mapping, Sequence
+from concurrent.futures import Future, InvalidStateError
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from typing import Any
+
+from ray.exceptions import ActorDiedError, ActorUnavailableError, RayError
+
+from rayft.actors.database.rpc.connection import Connection
+from rayft.actors.database.rpc.dial import dial
+from rayft.actors.database.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.ray_registry import ray_token
+from rayft.actors.platform.pickled_names import BETWEEN_SERVERS
+
+__all__ = ["RemoteActor", "Switchboard", "as_seen_from_afar", "bridge_secret"]
+
+
+#: What may be called, of servers and gateways.
+METHODS = frozenset(
+    {
+        "introductions",
+        "describe",
+        "introduce",
+        "watch",
+        "refused",
+        "status",
+        "submit",  # of a server
+        "announce",
+        "announce_readers",
+        "announce_unheard",  # of a gateway
+        "clients",
+        "close_connections",
+        "connections",
+        "metadata",
+        "stop_retries",
+        "deliver",
+    }
+)
+# Calls under way on one line: some are open for as long as their actor lives.
+CALLS_MAX = 10_000
+# A gateway that is not known to its server has died, unless the server has just started.
+INTRODUCED_SECONDS_MAX = 30.0
+
+
+def bridge_secret() -> bytes:
+    """The secret of calls between Ray clusters, derived from the cluster's Ray token."""
+    return hmac.digest(ray_token().encode(), b"rayft: calls between Ray clusters", "sha256")
+
+
+# --- The caller's end -----------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteActor:
+    """Stands for the handle of an actor that another Ray cluster has."""
+
+    endpoint: str  # of the server on its host: tcp:HOST:PORT
+    key: int = 0  # of a gateway; 0: the server itself
+
+    def __getattr__(self, name: str) -> _Method:
+        if name not in METHODS:
+            raise AttributeError(name)
+        return _Method(self, name)
+
+
+@dataclass(frozen=True, slots=True)
+class _Method:
+    actor: RemoteActor
+    name: str
+
+    def remote(self, *arguments: Any) -> Call:
+        message = pickle.dumps((self.actor.key, self.name, arguments))
+        return Call(_line_to(self.actor.endpoint).call(message))
+
+
+class Call:
+    """The result of a bridged call, which can be awaited like a Ray object reference."""
+
+    __slots__ = ("_future",)
+
+    def __init__(self, future: Future[Any]) -> None:
+        self._future = future
+
+    def future(self) -> Future[Any]:
+        return self._future
+
+    def __await__(self) -> Generator[Any, None, Any]:
+        return asyncio.wrap_future(self._future).__await__()
+
+
+class _Line:
+    """The connection to one server, which is made when somebody calls."""
+
+    def __init__(self, endpoint: str) -> None:
+        self._endpoint = endpoint
+        self._lock = threading.Lock()
+        self._numbers = itertools.count(1)
+        self._calls: dict[int, Future[Any]] = {}
+        self._waiting: list[bytes] = []  # until there is a connection
+        self._connection: Connection | None = None
+        self._running = False
+
+    def call(self, message: bytes) -> Future[Any]:
+        future: Future[Any] = Future()
+        with self._lock:
+            if len(self._calls) >= CALLS_MAX:
+                future.set_exception(_unavailable("too many calls are open"))
+                return future
+            number = next(self._numbers)
+            self._calls[number] = future
+            frame = encode_frame(FrameKind.CALL, number, 0, message)
+            if self._connection is None:
+                self._waiting.append(frame)
+            elif not self._connection.send(frame):
+                self._connection.close()  # the thread that receives ends all calls
+            if not self._running:
+                self._running = True
+                threading.Thread(target=self._run, name="bridge", daemon=True).start()
+        return future
+
+    def _run(self) -> None:
+        greeting = Greeting.new(Caller.BRIDGE, 0)
+        connection = dial([self._endpoint], bridge_secret(), greeting)
+        if connection is not None:
+            with self._lock:
+                self._connection = connection
+                for frame in self._waiting:
+                    connection.send(frame)
+                self._waiting.clear()
+            self._receive(connection)
+            connection.release()
+        with self._lock:
+            self._connection, self._running = None, False
+            calls = list(self._calls.values())
+            self._calls.clear()
+            self._waiting.clear()
+        for future in calls:
+            _settle(future, _unavailable(f"no connection to {self._endpoint}"))
+
+    def _receive(self, connection: Connection) -> None:
+        reader = FrameReader()
+        while data := connection.receive():
+            for frame in reader.feed(data):
+                with self._lock:
+                    future = self._calls.pop(frame.number, None)
+                if frame.kind != FrameKind.RESULT or future is None:
+                    continue
+                end, value = _load(frame.message)
+                if end == "returned":
+                    _settle(future, value)
+                else:
+                    _settle(future, ActorDiedError() if end == "died" else _unavailable(str(value)))
+
+
+def _settle(future: Future[Any], outcome: Any) -> None:
+    """Complete a call's future with a result or error, unless it was cancelled."""
+    with suppress(InvalidStateError):
+        if isinstance(outcome, RayError):
+            future.set_exception(outcome)
+        else:
+            future.set_result(outcome)
+
+
+_lines: dict[str, _Line] = {}
+_lines_lock = threading.Lock()
+
+
+def _line_to(endpoint: str) -> _Line:
+    with _lines_lock:
+        return _lines.setdefault(endpoint, _Line(endpoint))
+
+
+def _unavailable(reason: str) -> ActorUnavailableError:
+    return ActorUnavailableError(reason, None)
+
+
+def as_seen_from_afar(ours: Sequence[Introduction], endpoint: str) -> list[Introduction]:
+    """Rewrite this host's introductions so that another Ray cluster can call the actors.
+
+    ``endpoint``: where their server listens for other hosts.
+    """
+    return [
+        one
+        if isinstance(one.handle, RemoteActor)
+        else replace(one, handle=RemoteActor(endpoint, one.key))
+        for one in ours
+    ]
+
+
+# --- The end of the actors ------------------------------------------------------------------------
+
+
+class Switchboard:
+    """Passes calls on to the server that it is part of, and to that server's gateways.
+
+    Args:
+        server: the Ray handle of the server's actor.
+        describe: the fields of its ``Introduction``, or None before it has started.
+        gateways: those of this server, as they are known now.
+    """
+
+    def __init__(
+        self,
+        server: Any,
+        describe: Callable[[], Mapping[str, Any] | None],
+        gateways: Callable[[], Sequence[Introduction]],
+    ) -> None:
+        self._server = server
+        self._describe = describe
+        self._gateways = gateways
+        self._since = time.monotonic()
+
+    def serve(self, connection: Connection) -> None:
+        """Serve the calls that arrive on a connection, until it ends."""
+        reader = FrameReader()
+        while data := connection.receive():
+            for frame in reader.feed(data):
+                if frame.kind == FrameKind.CALL:
+                    self._pass_on(connection, frame.number, frame.message)
+
+    def _pass_on(self, connection: Connection, number: int, message: bytes) -> None:
+        def answer(end: str, value: Any = None) -> None:
+            connection.send(encode_frame(FrameKind.RESULT, number, 0, pickle.dumps((end, value))))
+
+        def ended(future: Future[Any]) -> None:
+            try:
+                answer("returned", future.result())
+            except ActorUnavailableError as error:
+                answer("unavailable", str(error))
+            except RayError:
+                answer("died")
+
+        key, method, arguments = _load(message)
+        if method not in METHODS:
+            answer("unavailable", f"there is no method {method}")
+        elif method == "introductions":
+            answer("returned", self._introductions())
+        elif (actor := self._actor(key)) is None:
+            young = time.monotonic() - self._since < INTRODUCED_SECONDS_MAX
+            answer("unavailable" if young else "died", "not introduced yet")
+        elif (call := getattr(actor, method).remote(*arguments)) is None:
+            answer("returned")
+        else:
+            call.future().add_done_callback(ended)
+
+    def _actor(self, key: int) -> Any:
+        if not key:
+            return self._server
+        return next((one.handle for one in self._gateways() if one.key == key), None)
+
+    def _introductions(self) -> list[Introduction]:
+        """The introductions of this server and its gateways, without their Ray handles."""
+        described = self._describe()
+        if described is None:
+            return []
+        gateways = [replace(one, handle=None) for one in self._gateways()]
+        return [Introduction.of(None, described), *gateways]
+
+
+class _Loader(pickle.Unpickler):
+    """An unpickler that accepts only plain values and introductions, so that no code runs."""
+
+    def find_class(self, module: str, name: str) -> Any:
+        now = BETWEEN_SERVERS.get(module, {}).get(name, module)
+        if (now, name) == ("rayft.actors.database.rpc.introduction", "Introduction"):
+            return Introduction
+        if (now, name) == (__name__, "RemoteActor"):
+            return RemoteActor
+        raise pickle.UnpicklingError(f"{module}.{name} is not expected here")
+
+
+def _load(message: bytes) -> Any:
+    """Unpickle a bridged call or answer. Raises ``ValueError`` if it cannot be read."""
+    try:
+        return _Loader(io.BytesIO(message)).load()
+    except Exception as error:  # pickle has no common one
+        raise ValueError(f"a call between Ray clusters cannot be read: {error}") from error

@@ -1,0 +1,417 @@
+"""A server's channels: direct connections that carry what Ray calls would carry, 50 times as fast.
+
+A server listens (``connection.py`` says where) and connects to each server that is introduced to
+it. A channel between two servers carries messages one way, from the one that connected; one with a
+gateway, which always is the one that connects, carries requests and replies. Its threads
+(``receiver_threads.py``) hand what comes to the same mailbox as Ray's threads do.
+
+Nothing rests on a channel. While there is none, Ray calls carry the messages; when one breaks, Raft
+repeats what it lost, a gateway sends its requests again (``message_order.py``), and this server its
+replies.
+"""
+
+from __future__ import annotations
+
+import secrets
+import select
+import socket
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import Protocol
+
+from rayft.actors.base.addresses import write_host_port
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.codec import encode_replies
+from rayft.actors.database.rpc.connection import (
+    HAS_UNIX_SOCKETS,
+    Connection,
+    Encryption,
+    is_same_user,
+    is_tls_wanted,
+    tune,
+)
+from rayft.actors.database.rpc.dial import dial
+from rayft.actors.database.rpc.frames import (
+    CONFIRMATION_BYTES,
+    GREETING_BYTES,
+    SECRET_BYTES,
+    Caller,
+    Frame,
+    FrameKind,
+    FrameReader,
+    Greeting,
+    HandshakeError,
+    encode_frame,
+)
+from rayft.actors.database.rpc.message_order import Unacknowledged
+from rayft.actors.database.rpc.receiver_threads import receive_all
+from rayft.actors.database.rpc.replies import Reply, lost_replies
+
+__all__ = ["Channels", "Mailbox", "receive_frames"]
+
+
+LOOPBACK = "127.0.0.1"
+# Who has connected and not proven anything yet: so many at once, for so long. When there are more
+# the oldest goes, since an actor needs a thousandth of that time.
+STRANGERS_MAX = 32
+STRANGER_SECONDS_MAX = 5.0
+ACCEPT_SECONDS = 1.0
+# Between two lines in the log about them.
+TELL_SECONDS = 10.0
+# Between two attempts to connect, or to listen.
+RETRY_SECONDS = (0.1, 0.5, 1.0, 2.0)
+# A gateway's messages are acknowledged with the next reply, or by themselves when these many wait.
+ACKNOWLEDGE_MESSAGES = 32
+# Replies that a gateway leaves unread; it is told of further ones that they are lost.
+UNREAD_BYTES_MAX = 32 * 2**20
+
+_UNREADABLE = "a channel carries what cannot be read"
+
+
+class Mailbox(Protocol):
+    """The receiver of a server's messages, whether they came by a channel or by Ray."""
+
+    def deliver(self, data: bytes) -> None:
+        """Take a message from another server."""
+
+    def submit(self, gateway: int, data: bytes, stream: int, number: int) -> None:
+        """Take a numbered message with requests from a gateway."""
+
+    def taken(self, gateway: int) -> int:
+        """The number up to which that gateway's messages have been taken."""
+
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
+        """Send replies again whose channel has broken."""
+
+    def unreachable(self, peer: int) -> None:
+        """Report that messages to another server may have been lost."""
+
+
+class _GatewayChannel:
+    """A server's channel to one gateway, which keeps replies until they are acknowledged."""
+
+    def __init__(self, key: int, connection: Connection, mailbox: Mailbox) -> None:
+        self._key = key
+        self.connection = connection
+        self._mailbox = mailbox
+        self._lock = threading.Lock()
+        self._sent: Unacknowledged[Sequence[Reply]] = Unacknowledged()
+        self._acknowledged = 0  # the number of the gateway's messages that was acknowledged last
+        self._broken = False
+
+    def reply(self, replies: Sequence[Reply]) -> bool:
+        if self._sent.bytes > UNREAD_BYTES_MAX:
+            replies = lost_replies(replies)
+        data = encode_replies(replies)
+        with self._lock:
+            if self._broken:
+                return False
+            number = self._sent.add(replies, len(data))
+            self._acknowledged = taken = self._mailbox.taken(self._key)
+            # What the connection does not take is among what is sent again when it has ended.
+            if not self.connection.send(encode_frame(FrameKind.REPLIES, number, taken, data)):
+                self.connection.close()
+        return True
+
+    def heard(self, acknowledged: int) -> None:
+        with self._lock:
+            self._sent.acknowledge(acknowledged)
+
+    def acknowledge(self, least: int = 1) -> None:
+        """Acknowledge the gateway's messages, if at least ``least`` are new."""
+        taken = self._mailbox.taken(self._key)
+        if taken - self._acknowledged >= least:
+            self._acknowledged = taken
+            self.connection.send(encode_frame(FrameKind.ACKNOWLEDGEMENT, 0, taken))
+
+    def broke(self) -> list[Sequence[Reply]]:
+        """Mark the channel as broken, and return the replies that the gateway may lack."""
+        with self._lock:
+            self._broken = True
+            return [replies for _, replies in self._sent.kept()]
+
+
+class Channels:
+    """A server's direct connections to other servers and to gateways.
+
+    Call ``listen`` first. After that, any thread may call all methods.
+    """
+
+    def __init__(self, server_id: int) -> None:
+        self._server_id = server_id
+        self._mailbox: Mailbox
+        self.secret = secrets.token_bytes(SECRET_BYTES)
+        # Takes connections from other Ray clusters, and what proves that they may call.
+        self.switchboard: tuple[Callable[[Connection], None], bytes] | None = None
+        # Takes the connection of the reader with a number, and must release it.
+        self.serve_reader: Callable[[int, Connection], None] = lambda _, one: one.release()
+        self.endpoints: tuple[str, ...] = ()
+        self._peers: dict[int, Connection] = {}  # channels that this server has opened
+        self._wanted: dict[int, bytes] = {}  # secrets of the servers to which there should be one
+        self._gateways: dict[int, _GatewayChannel] = {}
+        self._strangers: deque[tuple[float, socket.socket]] = deque()
+        self._lock = threading.Lock()
+        self._stranger_logged = -TELL_SECONDS
+
+    # ----------------------------------------------------------------- sending
+
+    def send(self, peer: int, data: bytes) -> bool:
+        """Send a message to another server. Returns False if no channel takes it."""
+        connection = self._peers.get(peer)
+        return connection is not None and connection.send(encode_frame(FrameKind.PEER, 0, 0, data))
+
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> bool:
+        """Send replies to a gateway. Returns False if there is no channel to it."""
+        channel = self._gateways.get(gateway)
+        return channel is not None and channel.reply(replies)
+
+    def sweep(self) -> None:
+        """Acknowledge the gateways' latest messages. Call this periodically."""
+        for channel in list(self._gateways.values()):
+            channel.acknowledge()
+
+    # ----------------------------------------------------------------- connecting
+
+    def connect(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
+        """Keep a channel open to the incarnation of a server that has this secret."""
+        if not endpoints:
+            return  # of a version without channels
+        with self._lock:
+            if self._wanted.get(peer) == secret:
+                return
+            self._wanted[peer] = secret
+            earlier = self._peers.get(peer)
+        if earlier is not None:
+            earlier.close()
+        _in_thread(f"channel-to-{peer}", lambda: self._keep_connected(peer, endpoints, secret))
+
+    def forget(self, peer: int) -> None:
+        """Close the channel to a server that is gone, and stop reconnecting."""
+        with self._lock:
+            self._wanted.pop(peer, None)
+            connection = self._peers.get(peer)
+        if connection is not None:
+            connection.close()
+
+    def _keep_connected(self, peer: int, endpoints: Sequence[str], secret: bytes) -> None:
+        failures = 0
+        while self._wanted.get(peer) == secret:
+            connection = dial(endpoints, secret, Greeting.new(Caller.SERVER, self._server_id))
+            if connection is None:
+                time.sleep(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
+                failures += 1
+                continue
+            failures = 0
+            log.info("channel open", server=peer)
+            with self._lock:
+                if self._wanted.get(peer) == secret:
+                    self._peers[peer] = connection
+                else:
+                    connection.close()
+            while connection.receive():
+                pass  # nothing is said on this way
+            with self._lock:
+                if self._peers.get(peer) is connection:
+                    del self._peers[peer]
+            connection.release()
+            log.info("channel closed", server=peer)
+            if self._wanted.get(peer) == secret:
+                self._mailbox.unreachable(peer)
+
+    # ----------------------------------------------------------------- listening
+
+    def listen(self, mailbox: Mailbox, host: str, port: int) -> None:
+        """Listen for processes of this host, and, if there is a port, of others."""
+        self._mailbox = mailbox
+        if not hasattr(socket, "MSG_DONTWAIT"):  # Windows: Ray calls have to do
+            return
+        if HAS_UNIX_SOCKETS:
+            name = f"rayft-{self._server_id}-{secrets.token_hex(8)}"
+            listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+            listener.bind("\0" + name)
+            self._open(listener, f"unix:{name}")
+        elif not port:
+            listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
+            listener.bind((LOOPBACK, 0))
+            self._open(listener, f"tcp:{LOOPBACK}:{listener.getsockname()[1]}")
+        if port:
+            self.endpoints += ("tcp:" + write_host_port(host, port),)
+            _in_thread("channels-tcp", lambda: self._listen_to_hosts(host, port))
+
+    def _open(self, listener: socket.socket, endpoint: str) -> None:
+        listener.listen(STRANGERS_MAX)
+        self.endpoints += (endpoint,)
+        _in_thread("channels", lambda: self._accept(listener))
+
+    def _listen_to_hosts(self, host: str, port: int) -> None:
+        """Listen on the TCP port, and retry while it is taken. Ray calls serve meanwhile."""
+        failures = 0
+        while True:
+            family = socket.AF_INET6 if ":" in host else socket.AF_INET
+            listener = socket.socket(family, socket.SOCK_STREAM)
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            try:
+                listener.bind((host, port))
+                listener.listen(STRANGERS_MAX)
+                break
+            except OSError as error:
+                listener.close()
+                if not failures:
+                    log.warning(
+                        "no direct connections from other hosts: their port cannot be used",
+                        address=write_host_port(host, port),
+                        error=error.strerror,
+                    )
+                time.sleep(RETRY_SECONDS[min(failures, len(RETRY_SECONDS) - 1)])
+                failures += 1
+        log.info("listening for other hosts", address=write_host_port(host, port))
+        self._accept(listener)
+
+    def _accept(self, listener: socket.socket) -> None:
+        poll = select.poll()
+        poll.register(listener, select.POLLIN)
+        while True:
+            wait = ACCEPT_SECONDS if self._strangers else None
+            if poll.poll(None if wait is None else wait * 1000):
+                try:
+                    accepted, _ = listener.accept()
+                except OSError:  # it is gone already, or there are no descriptors left
+                    time.sleep(RETRY_SECONDS[0])
+                    continue
+                self._greet(accepted)
+            self._turn_out()
+
+    def _greet(self, accepted: socket.socket) -> None:
+        if not is_same_user(accepted):
+            accepted.close()
+            return
+        stranger = (time.monotonic(), accepted)
+        with self._lock:
+            self._strangers.append(stranger)
+        _in_thread("channel", lambda: self._serve(stranger))
+
+    def _turn_out(self) -> None:
+        """Close unauthenticated connections that take too long, or the oldest of too many."""
+        oldest = time.monotonic() - STRANGER_SECONDS_MAX
+        with self._lock:
+            while self._strangers and (
+                len(self._strangers) > STRANGERS_MAX or self._strangers[0][0] < oldest
+            ):
+                _cut(self._strangers.popleft()[1])
+
+    def _serve(self, stranger: tuple[float, socket.socket]) -> None:
+        """Serve an accepted connection, from its handshake to its end."""
+        accepted = stranger[1]
+        connection = None
+        try:
+            tune(accepted)
+            encryption = None
+            if is_tls_wanted() and accepted.family != getattr(socket, "AF_UNIX", None):
+                encryption = Encryption()
+                encryption.shake_hands(accepted)
+            connection = Connection(accepted, encryption)
+            greeting = self._identify(connection)
+        except (HandshakeError, OSError) as error:
+            self._tell_of_stranger(error)
+            if connection is not None:
+                connection.release()
+            accepted.close()
+            return
+        finally:
+            with self._lock:
+                if stranger in self._strangers:
+                    self._strangers.remove(stranger)
+        if greeting.caller is Caller.SERVER:
+            receive_frames(connection, self._take_from_server)
+        elif greeting.caller is Caller.READER:
+            self.serve_reader(greeting.sender, connection)
+        elif self.switchboard is not None and greeting.caller is Caller.BRIDGE:
+            try:
+                self.switchboard[0](connection)
+            except ValueError as error:
+                log.error(_UNREADABLE, error=str(error))
+            finally:
+                connection.release()
+        else:
+            self._receive_from_gateway(connection, greeting)
+
+    def _tell_of_stranger(self, error: Exception) -> None:
+        """Log a refused connection, but seldom, so that strangers cannot fill the disk."""
+        if time.monotonic() - self._stranger_logged > TELL_SECONDS:
+            self._stranger_logged = time.monotonic()
+            log.warning("a connection was refused", error=str(error))
+
+    def _identify(self, connection: Connection) -> Greeting:
+        greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES))
+        secret = self.secret
+        if greeting.caller is Caller.BRIDGE:
+            if self.switchboard is None:
+                raise HandshakeError("calls from other Ray clusters are not taken yet")
+            secret = self.switchboard[1]
+        answer = greeting.answer(secret)
+        connection.send(answer)
+        greeting.check(secret, answer, connection.receive_exactly(CONFIRMATION_BYTES))
+        return greeting
+
+    def _take_from_server(self, frame: Frame) -> None:
+        if frame.kind == FrameKind.PEER:
+            self._mailbox.deliver(frame.message)
+
+    def _receive_from_gateway(self, connection: Connection, greeting: Greeting) -> None:
+        key = greeting.sender
+        channel = _GatewayChannel(key, connection, self._mailbox)
+        earlier, self._gateways[key] = self._gateways.get(key), channel
+        if earlier is not None:
+            earlier.connection.close()
+
+        def take(frame: Frame) -> None:
+            channel.heard(frame.acknowledged)
+            if frame.kind == FrameKind.REQUESTS:
+                self._mailbox.submit(key, frame.message, greeting.stream, frame.number)
+                channel.acknowledge(ACKNOWLEDGE_MESSAGES)
+
+        def ended() -> None:
+            if self._gateways.get(key) is channel:
+                del self._gateways[key]
+            for replies in channel.broke():
+                self._mailbox.reply(key, replies)
+
+        receive_frames(connection, take, ended)
+
+
+def receive_frames(
+    connection: Connection, take: Callable[[Frame], None], ended: Callable[[], None] = lambda: None
+) -> None:
+    """Pass a connection's frames to ``take`` until it ends or is malformed, then release it."""
+    reader = FrameReader()
+
+    def take_bytes(data: bytes) -> bool:
+        try:
+            for frame in reader.feed(data):
+                take(frame)
+        except ValueError as error:
+            log.error(_UNREADABLE, error=str(error))
+            return False
+        return True
+
+    def release() -> None:
+        try:
+            ended()
+        finally:
+            connection.release()
+
+    receive_all(connection, take_bytes, release)
+
+
+def _cut(accepted: socket.socket) -> None:
+    """Shut a socket down, so that its thread sees the end and closes it."""
+    try:
+        accepted.shutdown(socket.SHUT_RDWR)
+    except OSError:
+        pass
+
+
+def _in_thread(name: str, work: Callable[[], None]) -> None:
+    threading.Thread(target=work, name=name, daemon=True).start()

@@ -1,0 +1,99 @@
+"""Requests and replies as bytes. A message holds all that waits for one receiver.
+
+A message is eight zero bytes and a MessagePack array. Servers and gateways of formats 1 to 3 use a
+fixed binary form (``compat/binary_messages.py``), which begins with an id that is never zero. So
+each message shows its form. Nothing is ever pickled.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import reduce
+from operator import or_
+
+from msgspec import MsgspecError, Raw, ValidationError, msgpack
+
+from rayft.actors.base import formats
+from rayft.actors.database.compat import binary_messages, typed_requests
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.rpc.requests import Request, Unknown
+
+__all__ = [
+    "KINDS",
+    "MESSAGE_BYTES_MAX",
+    "decode_replies",
+    "decode_requests",
+    "encode_replies",
+    "encode_requests",
+]
+
+# The size of one message between actors. A larger batch is sent in several.
+MESSAGE_BYTES_MAX = 8 * 2**20
+
+# The kinds of requests that are sent.
+KINDS: tuple[type[Request], ...] = tuple(
+    kind
+    for kind in vars(requests).values()
+    if isinstance(kind, type)
+    and issubclass(kind, Request)
+    and isinstance(tag := kind.__struct_config__.tag, int)
+    and tag > 0
+)
+
+_PREFIX = bytes(8)
+_ANY_KIND = reduce(or_, KINDS)
+_encode = msgpack.Encoder().encode
+_decode_requests = msgpack.Decoder(list[_ANY_KIND]).decode  # type: ignore[valid-type]
+_decode_replies = msgpack.Decoder(list[Reply]).decode
+
+
+def encode_requests(batch: Sequence[Request], server_format: int = formats.NEWEST) -> bytes:
+    """Encode requests in the newest form that a server of ``server_format`` reads."""
+    if server_format < formats.TYPED_MESSAGES:
+        older = (typed_requests.to_binary(request, server_format) for request in batch)
+        return binary_messages.encode_requests(older)
+    return _PREFIX + _encode(batch)
+
+
+def decode_requests(data: bytes) -> list[Request]:
+    """The requests of a message in either form. Raises ``ValueError`` if it is damaged."""
+    if not data.startswith(_PREFIX):
+        return [typed_requests.from_binary(one) for one in binary_messages.decode_requests(data)]
+    body = memoryview(data)[len(_PREFIX) :]
+    try:
+        try:
+            found: list[Request] = _decode_requests(body)
+        except ValidationError:
+            found = [_decode_one(raw) for raw in msgpack.decode(body, type=list[Raw])]
+    except MsgspecError as error:
+        raise ValueError(f"a message of requests is damaged: {error}") from error
+    return found
+
+
+def _decode_one(raw: Raw) -> Request:
+    """Decode one request of a message that has something from a newer version in it."""
+    try:
+        request: Request = msgpack.decode(raw, type=_ANY_KIND)
+    except ValidationError:
+        fields = msgpack.decode(raw, type=dict[str, Raw])
+        numbers = {n: msgpack.decode(fields[n], type=int) for n in ("id", "attempt") if n in fields}
+        return Unknown(id=numbers.get("id", 0), attempt=numbers.get("attempt", 0))
+    return request
+
+
+def encode_replies(replies: Sequence[Reply]) -> bytes:
+    """Encode replies for one gateway, in the form in which its requests came."""
+    if replies and replies[0].legacy:
+        return binary_messages.encode_replies(replies)
+    return _PREFIX + _encode(replies)
+
+
+def decode_replies(data: bytes) -> list[Reply]:
+    """The replies of a message in either form. Raises ``ValueError`` if it is damaged."""
+    if not data.startswith(_PREFIX):
+        return binary_messages.decode_replies(data)
+    try:
+        return _decode_replies(memoryview(data)[len(_PREFIX) :])
+    except MsgspecError as error:
+        raise ValueError(f"a message of replies is damaged: {error}") from error

@@ -1,0 +1,91 @@
+"""The conflicts of a merge as a leader sends them to a gateway, and as an error names them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import islice
+from typing import Any, Final
+
+from rayft.actors.database.rpc.dialects import HANDLE_DIALECT
+from rayft.bolt import status as codes
+from rayft.bolt.hydration import packer_for
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.records import decode_parameters
+from rayft.graph.branches.conflicts import COLUMNS, Describer, Reason
+from rayft.graph.branches.merge import Merge
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.property_types import shown_value
+
+__all__ = ["conflict_error", "decode_row", "encode_rows"]
+
+_COLUMNS_OF_FORMAT_4: Final = COLUMNS[:4]
+# All rows travel in one reply. The list ends with the row that exceeds this.
+_ROWS_BYTES_MAX: Final = 16 * 2**20
+_CONFLICTS_IN_ERROR: Final = 10
+
+
+def _rows(planned: Merge, sees_schema: bool) -> Iterator[dict[str, Any]]:
+    describer = Describer(planned.visible.views)
+    for conflict in planned.conflicts:
+        planned.check()
+        row = describer.row(conflict)
+        if sees_schema or conflict.rule is None:
+            yield row
+        elif conflict.reason is not Reason.SCHEMA:
+            yield row | {"name": None}
+
+
+def encode_rows(planned: Merge, sees_schema: bool, in_full: bool) -> list[Any]:
+    """The rows for a reply: each a packed map if ``in_full``, or else the list of format 4."""
+    rows = _rows(planned, sees_schema)
+    if not in_full:
+        return [[row[column] for column in _COLUMNS_OF_FORMAT_4] for row in rows]
+    encoded, size = [], 0
+    for packed in map(packer_for(HANDLE_DIALECT).pack, rows):
+        encoded.append(packed)
+        if (size := size + len(packed)) > _ROWS_BYTES_MAX:
+            break
+    return encoded
+
+
+def decode_row(encoded: bytes | list[Any]) -> list[Any]:
+    """The values of ``COLUMNS`` in a row of either form."""
+    if isinstance(encoded, list):
+        row = dict(zip(_COLUMNS_OF_FORMAT_4, encoded, strict=True))
+    else:
+        row = decode_parameters(encoded, HANDLE_DIALECT, RESULTS)
+    return list(map(row.get, COLUMNS))
+
+
+def conflict_error(branch: str, planned: Merge, sees_schema: bool) -> GraphError:
+    """The error of a merge that has conflicts, which names the first ones."""
+    lines = "\n".join(map(_line, islice(_rows(planned, sees_schema), _CONFLICTS_IN_ERROR)))
+    remedy = "Make the two sides agree, or add ON CONFLICT KEEP BRANCH or ON CONFLICT KEEP PARENT"
+    if planned.winner is not None:
+        remedy = "Neither side can win these: correct the data, or drop the constraint"
+    count = planned.conflict_count
+    return GraphError(
+        f"The branch '{branch}' has {count} conflict{'s' * (count > 1)} with its parent. Nothing "
+        f"was done. SHOW BRANCH CONFLICTS `{branch}` has the list. {remedy}.\n"
+        f"{lines or 'The conflicts are in indexes or constraints, which this user may not list.'}",
+        code=codes.MERGE_CONFLICT,
+    )
+
+
+def _line(row: dict[str, Any]) -> str:
+    subject = row["entity"]
+    if row["key"] is not None:
+        labels = "".join(f":{label}" for label in row["labels"])
+        key = ", ".join(f"{name:.100}: {_shown(value)}" for name, value in row["key"].items())
+        pattern = f"{labels:.200} {{{key}}}".strip()
+        subject += f" {row['id']} ({pattern})"
+    if row["name"]:
+        subject += f" `{row['name']:.100}`"
+    if row["kind"] != Reason.PROPERTY.value:
+        return f"{subject}: {row['reason']}"
+    sides = ", ".join(f"{side} {_shown(row[side])}" for side in ("base", "parent", "branch"))
+    return f"{subject}: {row['reason']} ({sides})"
+
+
+def _shown(value: Any) -> str:
+    return "null" if value is None else shown_value(value)[:100]

@@ -1,0 +1,332 @@
+"""Sockets under the channels: where a server listens, how it is reached, and encryption.
+
+A server has up to two *endpoints*, texts that travel with its introduction:
+
+    unix:NAME        a Unix socket in Linux's abstract namespace: no file, so a data directory's
+                     path may be long, and nothing is left to remove; only processes of the same
+                     user, or root's, are heard
+    tcp:HOST:PORT    for other hosts; encrypted where Ray's own connections are (``RAY_USE_TLS``),
+                     with the same certificates. On systems without such Unix sockets also for a
+                     cluster on one machine, on its loopback address
+
+Whoever connects tries them in this order: a Unix socket is found on its own host alone.
+
+A ``Connection`` serves threads. ``send`` never waits: what the socket does not take is written by
+a thread of the connection's own, up to a limit.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+import struct
+import sys
+import threading
+from collections import deque
+from functools import cache
+from pathlib import Path
+
+from rayft.actors.base.addresses import parse_address
+from rayft.actors.database.rpc.frames import HandshakeError
+
+__all__ = [
+    "CONNECT_SECONDS_MAX",
+    "HAS_UNIX_SOCKETS",
+    "Connection",
+    "Encryption",
+    "dialing_context",
+    "is_same_user",
+    "is_tls_wanted",
+    "listening_context",
+    "open_socket",
+    "target_of",
+    "tune",
+]
+
+HAS_UNIX_SOCKETS = sys.platform == "linux"
+CONNECT_SECONDS_MAX = 2.0
+# A connection to another host is given up after so long without a sign of life from there. One that
+# is kept waits for TCP's next retransmission, which may be as far off as a partition was long.
+SILENCE_SECONDS_MAX = 3
+RECEIVE_BYTES = 64 * 1024
+# While so much arrives at once, more is asked for: each call waits for the interpreter's lock.
+BULK_RECEIVE_BYTES = 2**20
+SEND_BUFFER_BYTES = 2**20
+# What a receiver may leave unread before no more is taken for it.
+BACKLOG_BYTES_MAX = 64 * 2**20
+# Of a stranger's TLS handshake.
+HANDSHAKE_BYTES_MAX = 64 * 1024
+
+
+# --- Endpoints ------------------------------------------------------------------------------------
+
+
+def target_of(endpoint: str) -> tuple[int, str | tuple[str, int]] | None:
+    """Family and address of an endpoint; None for what cannot be reached from here."""
+    kind, _, rest = endpoint.partition(":")
+    if kind == "unix" and HAS_UNIX_SOCKETS:
+        return socket.AF_UNIX, "\0" + rest
+    if kind == "tcp":
+        try:
+            host, port = parse_address(rest)
+        except ValueError:
+            return None
+        return socket.AF_INET6 if ":" in host else socket.AF_INET, (host, port)
+    return None
+
+
+def open_socket(endpoint: str) -> socket.socket | None:
+    """Connect to an endpoint within a time limit; None if nobody listens there."""
+    target = target_of(endpoint)
+    if target is None:
+        return None
+    family, address = target
+    opened = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        opened.settimeout(CONNECT_SECONDS_MAX)
+        opened.connect(address)
+        tune(opened)
+    except OSError:
+        opened.close()
+        return None
+    return opened
+
+
+def tune(opened: socket.socket) -> None:
+    """Set the socket options that all channels use."""
+    opened.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
+    if opened.family not in (socket.AF_INET, socket.AF_INET6):
+        return
+    opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    for name, value in (
+        ("TCP_KEEPIDLE", 1),
+        ("TCP_KEEPINTVL", 1),
+        ("TCP_KEEPCNT", SILENCE_SECONDS_MAX),
+        ("TCP_USER_TIMEOUT", SILENCE_SECONDS_MAX * 1000),
+    ):
+        if hasattr(socket, name):
+            opened.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
+
+
+def is_same_user(accepted: socket.socket) -> bool:
+    """Whether a Unix socket's other end is a process of this user, or root's."""
+    if accepted.family != getattr(socket, "AF_UNIX", None):
+        return True
+    size = struct.calcsize("3i")
+    credentials = accepted.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, size)
+    return struct.unpack("3i", credentials)[1] in (0, os.geteuid())
+
+
+# --- Encryption -----------------------------------------------------------------------------------
+
+
+def is_tls_wanted() -> bool:
+    """Whether Ray encrypts what hosts say to each other."""
+    return os.environ.get("RAY_USE_TLS", "0").lower() in ("1", "true")
+
+
+@cache
+def listening_context() -> ssl.SSLContext:
+    """The TLS context for accepting channels, which requires a certificate of the cluster."""
+    return _context(ssl.PROTOCOL_TLS_SERVER)
+
+
+@cache
+def dialing_context() -> ssl.SSLContext:
+    """The TLS context for opening channels, which also checks the peer's host name."""
+    return _context(ssl.PROTOCOL_TLS_CLIENT)
+
+
+def _context(protocol: ssl._SSLMethod) -> ssl.SSLContext:
+    context = ssl.SSLContext(protocol)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.verify_mode = ssl.CERT_REQUIRED
+    names = ("RAY_TLS_CA_CERT", "RAY_TLS_SERVER_CERT", "RAY_TLS_SERVER_KEY")
+    authority, certificate, key = (Path(os.environ[name]).expanduser() for name in names)
+    context.load_verify_locations(authority)
+    context.load_cert_chain(certificate, key)
+    return context
+
+
+class Encryption:
+    """TLS of one connection, apart from its socket, which several threads use at once.
+
+    ``encrypt`` and ``decrypt`` must not run at the same time.
+    """
+
+    def __init__(self, host: str = "") -> None:
+        """Set up TLS as a client of ``host``, or as the server if ``host`` is empty."""
+        self._in, self._out = ssl.MemoryBIO(), ssl.MemoryBIO()
+        context = dialing_context() if host else listening_context()
+        self._tls = context.wrap_bio(
+            self._in, self._out, server_side=not host, server_hostname=host or None
+        )
+
+    def shake_hands(self, opened: socket.socket) -> None:
+        """Perform the TLS handshake.
+
+        Raises ``OSError`` (with ``SSLError``) or ``HandshakeError``.
+        """
+        came = 0
+        while True:
+            try:
+                self._tls.do_handshake()
+                done = True
+            except ssl.SSLWantReadError:
+                done = False
+            except ssl.SSLError:
+                opened.sendall(self._out.read())  # why, for the other end
+                raise
+            if data := self._out.read():
+                opened.sendall(data)
+            if done:
+                return
+            data = opened.recv(RECEIVE_BYTES)
+            came += len(data)
+            if not data or came > HANDSHAKE_BYTES_MAX:
+                raise HandshakeError("the other end does not speak TLS")
+            self._in.write(data)
+
+    def encrypt(self, data: bytes) -> bytes:
+        self._tls.write(data)
+        return self._out.read()
+
+    def decrypt(self, data: bytes) -> bytes:
+        """Decrypt received bytes. The result is empty until a TLS record is complete."""
+        self._in.write(data)
+        pieces = []
+        try:
+            while piece := self._tls.read(RECEIVE_BYTES):
+                pieces.append(piece)
+        except ssl.SSLWantReadError:
+            pass
+        return b"".join(pieces)
+
+
+# --- Connections ----------------------------------------------------------------------------------
+
+
+class Connection:
+    """A connected socket on which one thread receives, and any may send without blocking."""
+
+    def __init__(self, opened: socket.socket, encryption: Encryption | None = None) -> None:
+        self._socket = opened
+        self._encryption = encryption
+        self._lock = threading.Lock()
+        self._more = threading.Condition(self._lock)
+        self._backlog: deque[memoryview] = deque()
+        self._backlog_bytes = 0
+        self._in_bulk = False
+        self._writer: threading.Thread | None = None
+        self._closed = False
+        # ``recv`` would allocate this size for each message, which is slow in a fragmented heap.
+        self._buffer = memoryview(bytearray(RECEIVE_BYTES))
+        # Received, and not asked for yet; some may have come with the end of TLS's handshake.
+        self._rest = encryption.decrypt(b"") if encryption is not None else b""
+
+    def fileno(self) -> int:
+        """The socket's descriptor."""
+        return self._socket.fileno()
+
+    def receive_exactly(self, size: int) -> bytes:
+        """Wait for so many bytes. Raises ``HandshakeError``: the other end is gone."""
+        data = b""
+        while len(data) < size:
+            piece = self.receive()
+            if not piece:
+                raise HandshakeError("the other end is gone")
+            data += piece
+        self._rest = data[size:]
+        return data[:size]
+
+    def receive(self) -> bytes:
+        """Wait for data and return it; b"" once the connection has ended for any reason."""
+        if self._rest:
+            data, self._rest = self._rest, b""
+            return data
+        while True:
+            try:
+                if self._in_bulk:
+                    data = self._socket.recv(BULK_RECEIVE_BYTES)
+                else:
+                    data = bytes(self._buffer[: self._socket.recv_into(self._buffer)])
+                self._in_bulk = len(data) >= RECEIVE_BYTES
+                if not data or self._encryption is None:
+                    return data
+                with self._lock:
+                    data = self._encryption.decrypt(data)
+            except OSError:
+                return b""
+            if data:
+                return data
+
+    def send(self, data: bytes) -> bool:
+        """Send without blocking. Returns False if the peer is gone, or too far behind."""
+        with self._lock:
+            if self._closed or self._backlog_bytes > BACKLOG_BYTES_MAX:
+                return False
+            if self._encryption is not None:
+                data = self._encryption.encrypt(data)
+            sent = 0
+            if not self._backlog:
+                try:
+                    sent = self._socket.send(data, socket.MSG_DONTWAIT)
+                except BlockingIOError:
+                    pass
+                except OSError:
+                    self._shut()
+                    return False
+            if sent < len(data):
+                self._put_off(memoryview(data)[sent:])
+            return True
+
+    def _put_off(self, rest: memoryview) -> None:
+        self._backlog.append(rest)
+        self._backlog_bytes += len(rest)
+        if self._writer is None:
+            self._writer = threading.Thread(target=self._write, name="channel-writer", daemon=True)
+            self._writer.start()
+        else:
+            self._more.notify()
+
+    def _write(self) -> None:
+        """Write the backlog. Data stays in it until written, so that nothing overtakes it."""
+        while True:
+            with self._lock:
+                while not self._backlog and not self._closed:
+                    self._more.wait()
+                if self._closed:
+                    return
+                first = self._backlog[0]
+            try:
+                self._socket.sendall(first)
+            except OSError:
+                self.close()
+                return
+            with self._lock:
+                if self._backlog:
+                    self._backlog.popleft()
+                    self._backlog_bytes -= len(first)
+
+    def close(self) -> None:
+        """Shut the connection down from any thread, which ends ``receive`` and ``send``."""
+        with self._lock:
+            self._shut()
+
+    def _shut(self) -> None:
+        if self._closed:
+            return
+        self._closed = True
+        self._backlog.clear()
+        self._more.notify()
+        try:
+            self._socket.shutdown(socket.SHUT_RDWR)
+        except OSError:
+            pass
+
+    def release(self) -> None:
+        """Close the socket's descriptor, after ``receive`` has ended."""
+        self.close()
+        self._socket.close()

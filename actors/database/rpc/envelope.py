@@ -1,0 +1,286 @@
+"""The envelope around messages between servers: the sender, its cluster and incarnation.
+
+    version u8 | sender u32 | incarnation u64 | cluster 16 bytes (zeros: not known yet)
+    | directory 8 bytes | then messages, each length u32 | bytes                    (version 2)
+
+    version u8 | bytes in this head u16 | sender ... directory as above | format u16 | ...
+    | then messages                                                                (version 3)
+
+Version 3 is for peers that are known to read it. Its head may grow: what is behind the fields known
+here is skipped. ``format`` is the newest one that the sender reads (``formats.py``).
+
+A server takes nothing
+
+* from an older incarnation of a peer than the newest that it has heard of, so two incarnations of
+  one server cannot both take part;
+* from a member of another cluster;
+* from another data directory than the one that belongs to the sender's id: a server whose disk was
+  lost or emptied has forgotten its votes and its acknowledgements, and would break promises that
+  the cluster rests on.
+
+Which directory belongs to an id: the one in the cluster's membership, which names it for servers
+that were added to a running cluster; for the first servers the one with which this server, or one
+that introduced itself to this server, met it first. That is remembered for ever (``on_met`` makes
+it durable before the message counts). Servers that are no members may come with any.
+
+A message that is refused is dropped and the reason kept, for the log and for ``SHOW SERVERS``.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+from rayft.actors.base import formats
+
+__all__ = ["Sender", "lost_directory_text"]
+
+VERSION = 3
+_VERSION_OF_ALL = 2  # read by servers of every format
+_FIRST_FORMAT = 2  # that has version 3
+_HEAD = struct.Struct("<BIQ16s8s")
+_GROWING_HEAD = struct.Struct("<BHIQ16s8sH")
+_LENGTH = struct.Struct("<I")
+_NO_CLUSTER = bytes(16)
+_NO_DIRECTORY = ""
+_DIRECTORY_BYTES = 8
+
+
+def lost_directory_text(server_id: int) -> str:
+    """What is wrong with a server that comes with another directory, and what to do."""
+    return (
+        f"Server {server_id} does not have the data directory that it had: the directory was "
+        "lost, emptied or exchanged, or another server uses its id. It must not take part again "
+        f"as server {server_id}, because it has forgotten its votes. Choose an id N that was "
+        "never used, start the server on an empty directory with memgraph_ha --server_id N "
+        f"--join, and run REPLACE SERVER {server_id} BY N AT 'host:rpc_port'."
+    )
+
+
+class Sender:
+    """The envelope of one server: seals its own messages and opens those of its peers.
+
+    Args:
+        server_id, incarnation, cluster_id, directory: this server's own.
+        peers: directories remembered from earlier incarnations, by server id.
+        on_met: makes (server id, directory) durable.
+        newest: the format up to which this server reads and writes.
+    """
+
+    def __init__(
+        self,
+        server_id: int,
+        incarnation: int,
+        cluster_id: str,
+        directory: str = _NO_DIRECTORY,
+        *,
+        peers: Mapping[int, str] | None = None,
+        on_met: Callable[[int, str], None] | None = None,
+        newest: int = formats.NEWEST,
+    ) -> None:
+        self.server_id = server_id
+        self.incarnation = incarnation
+        self.directory = directory
+        self._cluster = bytes.fromhex(cluster_id) if cluster_id else _NO_CLUSTER
+        self._on_met = on_met
+        self._remembered = dict(peers or {})
+        self._declared: dict[int, str] = {}
+        self._members: frozenset[int] = frozenset()
+        self._newest: dict[int, tuple[str, int]] = {}  # directory and incarnation heard of last
+        self.newest_format = newest
+        self.format_in_force = formats.OLDEST
+        self._formats: dict[int, int] = {}  # the newest that each peer has announced
+        # Nearly all messages of a peer have the same head, and so have ours. Both are made anew
+        # whenever something changes that they depend on.
+        self._taken_heads: dict[bytes, int] = {}  # with their senders
+        self._own_heads: dict[bool, bytes] = {}  # by whether it is the one that may grow
+
+    @property
+    def cluster_id(self) -> str:
+        return "" if self._cluster == _NO_CLUSTER else self._cluster.hex()
+
+    @property
+    def known_directories(self) -> dict[int, str]:
+        """Directories of the members, as far as they are known, by server id."""
+        known = {**self._remembered, **self._declared}
+        return {i: d for i, d in known.items() if i in self._members}
+
+    def join(self, cluster_id: str) -> None:
+        """Set the cluster's id, once it is known."""
+        self._cluster = bytes.fromhex(cluster_id)
+        self._taken_heads, self._own_heads = {}, {}
+
+    def set_members(self, directories: Mapping[int, str]) -> None:
+        """Set the current members' ids, each with the directory that the membership names."""
+        self._members = frozenset(directories)
+        self._declared = {i: d for i, d in directories.items() if d}
+        self._taken_heads = {}
+
+    @property
+    def common_format(self) -> int:
+        """The newest format that all members are known to read; who is not known reads the oldest.
+
+        May be asked by any thread.
+        """
+        others = self._members - {self.server_id}
+        announced = [self._formats.get(peer, formats.OLDEST) for peer in others]
+        return min([self.newest_format, *announced])
+
+    @property
+    def all_alike(self) -> bool:
+        """Whether no member is known to run a version with another format; for any thread."""
+        members = self._members
+        return all(f == self.newest_format for p, f in self._formats.copy().items() if p in members)
+
+    # ----------------------------------------------------------------- introductions
+
+    def objection(
+        self, server_id: int, incarnation: int, directory: str = "", cluster_id: str = ""
+    ) -> str:
+        """The reason to reject an incarnation of a server; empty if there is none.
+
+        (``is_outdated`` is asked apart: it depends on what a server says in its introduction.)
+        """
+        if cluster_id and self.cluster_id and cluster_id != self.cluster_id:
+            return f"belongs to cluster {cluster_id}, this server to {self.cluster_id}"
+        if self.is_stranger(server_id, directory):
+            return lost_directory_text(server_id)
+        newest_directory, newest = self._newest.get(server_id, (directory, 0))
+        if newest_directory == directory and incarnation < newest:
+            return f"is incarnation {incarnation}; {newest} is known already"
+        return ""
+
+    def is_stranger(self, server_id: int, directory: str) -> bool:
+        """Whether a server comes with another data directory than its id is bound to."""
+        expected = self._declared.get(server_id) or self._remembered.get(server_id)
+        return bool(directory and expected and directory != expected)
+
+    def is_outdated(self, format: int) -> bool:
+        """Whether a server that reads formats up to that one cannot read this cluster's log."""
+        return format < self.format_in_force
+
+    def met(
+        self,
+        server_id: int,
+        incarnation: int,
+        directory: str = "",
+        peers: Iterable[tuple[int, str]] = (),
+        format: int = formats.OLDEST,
+    ) -> bool:
+        """Record a peer's introduction and the directories it knows; return whether it is new."""
+        if self.objection(server_id, incarnation, directory):
+            return False
+        self._taken_heads = {}
+        self._remember(server_id, directory)
+        self._formats[server_id] = format
+        for other, its_directory in peers:
+            self._remember(other, its_directory)
+        news = self._newest.get(server_id) != (directory, incarnation)
+        self._newest[server_id] = (directory, incarnation)
+        return news
+
+    def _remember(self, server_id: int, directory: str) -> None:
+        """Bind a member's id to its data directory for good, unless it is bound already."""
+        if (
+            not directory
+            or server_id not in self._members
+            or server_id == self.server_id
+            or server_id in self._declared
+            or server_id in self._remembered
+        ):
+            return
+        if self._on_met is not None:
+            self._on_met(server_id, directory)
+        self._remembered[server_id] = directory
+
+    # ----------------------------------------------------------------- messages
+
+    def seal(self, messages: Sequence[bytes], peer: int = 0) -> bytes:
+        """Wrap messages to a peer in the newest envelope that it is known to read."""
+        grows = min(self.newest_format, self._formats.get(peer, formats.OLDEST)) >= _FIRST_FORMAT
+        heads = self._own_heads
+        head = heads.get(grows)
+        if head is None:
+            head = heads[grows] = self._own_head(grows=grows)
+        parts = [head]
+        for message in messages:
+            parts.append(_LENGTH.pack(len(message)))
+            parts.append(message)
+        return b"".join(parts)
+
+    def _own_head(self, *, grows: bool) -> bytes:
+        identity = (self.server_id, self.incarnation, self._cluster, bytes.fromhex(self.directory))
+        if grows:
+            return _GROWING_HEAD.pack(VERSION, _GROWING_HEAD.size, *identity, self.newest_format)
+        return _HEAD.pack(_VERSION_OF_ALL, *identity)
+
+    @staticmethod
+    def sender_of(data: bytes) -> int:
+        """The sender's id that an envelope claims; 0 if it is too short."""
+        if len(data) < _HEAD.size:
+            return 0
+        return int.from_bytes(data[3:7] if data[0] == VERSION else data[1:5], "little")
+
+    def open(self, data: bytes, refusals: dict[int, str]) -> list[bytes]:
+        """Return the messages in an envelope, or none, with the reason put in ``refusals``."""
+        offset = _GROWING_HEAD.size
+        sender = self._taken_heads.get(data[:offset])
+        if sender is None:
+            sender, offset = self.sender_of(data), self._check_head(data, refusals)
+            if not offset:
+                return []
+        if refusals:
+            refusals.pop(sender, None)
+        messages: list[bytes] = []
+        size = len(data)
+        while (start := offset + _LENGTH.size) <= size:
+            offset = start + _LENGTH.unpack_from(data, offset)[0]
+            if offset > size:
+                break  # cut short: what came whole may be taken, Raft sends the rest again
+            messages.append(data[start:offset])
+        return messages
+
+    def _check_head(self, data: bytes, refusals: dict[int, str]) -> int:
+        """Check an envelope's head, and return where its messages begin; 0 to reject it."""
+        if len(data) < _HEAD.size:
+            return 0
+        taken = self._taken_heads  # of before the check: another thread may ``join`` meanwhile
+        offset: int
+        format = 0
+        if data[0] == VERSION and self.newest_format >= _FIRST_FORMAT:
+            if len(data) < _GROWING_HEAD.size:
+                return 0
+            version, offset, sender, incarnation, cluster, name, format = _GROWING_HEAD.unpack_from(
+                data
+            )
+            if offset < _GROWING_HEAD.size:
+                return 0
+        else:
+            version, sender, incarnation, cluster, name = _HEAD.unpack_from(data)
+            sender, offset = self.sender_of(data), _HEAD.size
+            if version != _VERSION_OF_ALL:
+                refusals[sender] = (
+                    f"speaks message format {version}, this server speaks up to "
+                    f"{VERSION if self.newest_format >= _FIRST_FORMAT else _VERSION_OF_ALL}"
+                )
+                return 0
+        directory = _NO_DIRECTORY if name == bytes(_DIRECTORY_BYTES) else name.hex()
+        reason = self._objection(sender, incarnation, cluster, directory)
+        if reason:
+            refusals[sender] = reason
+            return 0
+        if format:
+            self._formats[sender] = format
+        for head in [head for head, whose in taken.items() if whose == sender]:
+            del taken[head]
+        if offset == _GROWING_HEAD.size and sender in self._members:
+            taken[data[:offset]] = sender
+        return offset
+
+    def _objection(self, sender: int, incarnation: int, cluster: bytes, directory: str) -> str:
+        known = "" if cluster == _NO_CLUSTER else cluster.hex()
+        reason = self.objection(sender, incarnation, directory, known)
+        if not reason:
+            self._remember(sender, directory)
+            self._newest[sender] = (directory, incarnation)
+        return reason

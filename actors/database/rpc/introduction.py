@@ -1,0 +1,52 @@
+"""The record by which servers and gateways are introduced to one another.
+
+Imports little: the command that starts them does not need what they consist of.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any
+
+from rayft.actors.base import formats
+
+__all__ = ["Introduction"]
+
+
+@formats.appendable
+@dataclass(frozen=True, slots=True)
+class Introduction:
+    """One incarnation of a server or gateway, and how to reach it."""
+
+    kind: str  # "server" or "gateway"
+    server_id: int  # the server it is, or belongs to
+    incarnation: int
+    handle: Any
+    # Gateway: where Bolt clients reach it; server: where its Ray node listens. host:port
+    address: str = ""
+    key: int = 0  # gateway: names this life of it in requests
+    # Of a server alone; see ``envelope.py``.
+    directory: str = ""
+    cluster_id: str = ""
+    peers: tuple[tuple[int, str], ...] = ()  # directories that it knows of others, by server id
+    format: int = formats.OLDEST  # the newest that it reads (``formats.py``)
+    version: str = ""  # of rayft, for people
+    process: int = 0  # gateway: which of the processes that share its server's port
+    open: bool = False  # gateway: whoever connects is an administrator
+    # Server: its reads that allow no staleness are linearizable, whoever leads.
+    exact_reads: bool = False
+    # Server: where it listens for channels (``connection.py``), and what proves that it is the one
+    # and that whoever connects was introduced. Nothing where its version has no channels.
+    endpoints: tuple[str, ...] = ()
+    secret: bytes = field(default=b"", repr=False)
+    witness: bool = False  # server: it has no graph, and answers no queries
+    # Server: its process id, and where processes of its host find its pulse (``pulse.py``).
+    pid: int = 0
+    pulse: str = ""
+
+    @staticmethod
+    def of(handle: Any, description: Mapping[str, Any]) -> Introduction:
+        """Build an introduction from an actor's ``describe``, ignoring fields of newer versions."""
+        known = {f.name for f in fields(Introduction)}
+        return Introduction(handle=handle, **{k: v for k, v in description.items() if k in known})

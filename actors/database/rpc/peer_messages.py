@@ -1,0 +1,248 @@
+"""Messages between servers besides Raft's own: digests, images, who is connected to whom.
+
+A note travels in the same envelope as Raft's messages (``envelope.py``), and its first byte tells
+it from them::
+
+    0xD1 digest        index u64, digest 16 bytes
+    0xD2 image wanted  at least u64, index u64, term u64, offset u64
+    0xD3 image chunk   index u64, term u64, offset u64, total u64, then data
+    0xD4 disk          free bytes u64
+    0xD5 asked         question u32, term u32
+    0xD6 answered      question u32, unconfirmed u32, index u64
+    0xD7 connected     entries to apply u64, servers u8, then of each: id u32, incarnation u64
+    0xD8 kind wanted   witness u8: 0 or 1
+    0xD9 memory        data bytes u64, limit bytes u64, index u64
+    0xDA empty entry   index u64
+    0xDB repair        MessagePack (``repair_messages.py``)
+
+Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
+"""
+
+from __future__ import annotations
+
+import struct
+from dataclasses import dataclass
+
+from msgspec import DecodeError, msgpack
+
+from rayft.actors.database.rpc.repair_messages import RepairNote
+
+__all__ = [
+    "Connected",
+    "DigestFound",
+    "DiskRoom",
+    "EmptyEntryWanted",
+    "FreshnessAsked",
+    "FreshnessTold",
+    "ImageChunk",
+    "ImageWanted",
+    "KindWanted",
+    "MemoryRoom",
+    "Note",
+    "SendNote",
+    "decode_note",
+    "encode_note",
+    "is_note",
+]
+
+_DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
+_ENTRY, _REPAIR = 0xDA, 0xDB
+_REPAIR_DECODER: msgpack.Decoder[RepairNote] = msgpack.Decoder(RepairNote)
+_DIGEST_FORM = struct.Struct("<BQ16s")
+_WANTED_FORM = struct.Struct("<BQQQQ")
+_CHUNK_FORM = struct.Struct("<BQQQQ")
+_DISK_FORM = _ENTRY_FORM = struct.Struct("<BQ")
+_MEMORY_FORM = struct.Struct("<BQQQ")
+_ASKED_FORM = struct.Struct("<BII")
+_ANSWERED_FORM = struct.Struct("<BIIQ")
+_CONNECTED_HEAD = struct.Struct("<BQB")
+_CONNECTED_FORM = struct.Struct("<IQ")  # of each server
+
+
+@dataclass(frozen=True, slots=True)
+class DigestFound:
+    """A note with the digest of the sender's graph as of the log index ``index``."""
+
+    index: int
+    digest: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class ImageWanted:
+    """A request for a chunk of the snapshot (index, term) from ``offset`` on.
+
+    If not, and where index is 0, the newest one from its beginning; it must stand for the log up to
+    ``at_least`` or more.
+    """
+
+    at_least: int
+    index: int
+    term: int
+    offset: int
+
+
+@dataclass(frozen=True, slots=True)
+class ImageChunk:
+    """A piece of the file of a snapshot; ``total`` is the size of the file."""
+
+    index: int
+    term: int
+    offset: int
+    total: int
+    data: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class DiskRoom:
+    """A note to the leader with the free space on the sender's disk."""
+
+    free_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class MemoryRoom:
+    """A note to the leader with the memory of the sender's data as of log index ``index``."""
+
+    data_bytes: int
+    limit_bytes: int
+    index: int
+
+
+@dataclass(frozen=True, slots=True)
+class EmptyEntryWanted:
+    """A request that the leader make the log reach ``index``, if need be by an empty entry."""
+
+    index: int
+
+
+@dataclass(frozen=True, slots=True)
+class FreshnessAsked:
+    """A follower's request for the leader's read index.
+
+    ``term``: the sender's when this left, its low 32 bits. Versions that did not say it sent 0.
+    """
+
+    question: int
+    term: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class FreshnessTold:
+    """The leader's answer: all that was acknowledged by then has this log index, or a lower one.
+
+    ``unconfirmed`` is 0 if a majority has confirmed that the sender led. Leaders of versions that
+    did not ask one return the term of the question there.
+    """
+
+    question: int
+    index: int
+    unconfirmed: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Connected:
+    """A note to the leader with the (id, incarnation) of the servers that the sender reaches.
+
+    ``unapplied``: committed entries that it has not applied yet.
+    """
+
+    servers: tuple[tuple[int, int], ...]
+    unapplied: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class KindWanted:
+    """A note that tells a server, before it is added, whether it is to be a witness."""
+
+    witness: bool
+
+
+Note = (
+    DigestFound
+    | ImageWanted
+    | ImageChunk
+    | DiskRoom
+    | MemoryRoom
+    | EmptyEntryWanted
+    | FreshnessAsked
+    | FreshnessTold
+    | Connected
+    | KindWanted
+    | RepairNote
+)
+
+
+@dataclass(frozen=True, slots=True)
+class SendNote:
+    """An event that makes the server loop send a note to a peer."""
+
+    peer: int
+    note: Note
+
+
+def is_note(data: bytes) -> bool:
+    """Whether a message between servers is a note, and not one of Raft's messages."""
+    return _DIGEST <= data[0] <= _REPAIR if data else False
+
+
+def encode_note(note: Note) -> bytes:
+    match note:
+        case DigestFound():
+            return _DIGEST_FORM.pack(_DIGEST, note.index, note.digest)
+        case ImageWanted():
+            return _WANTED_FORM.pack(_WANTED, note.at_least, note.index, note.term, note.offset)
+        case ImageChunk():
+            head = _CHUNK_FORM.pack(_CHUNK, note.index, note.term, note.offset, note.total)
+            return head + note.data
+        case DiskRoom():
+            return _DISK_FORM.pack(_DISK, note.free_bytes)
+        case MemoryRoom():
+            return _MEMORY_FORM.pack(_MEMORY, note.data_bytes, note.limit_bytes, note.index)
+        case EmptyEntryWanted():
+            return _ENTRY_FORM.pack(_ENTRY, note.index)
+        case FreshnessAsked():
+            return _ASKED_FORM.pack(_ASKED, note.question, note.term)
+        case FreshnessTold():
+            return _ANSWERED_FORM.pack(_ANSWERED, note.question, note.unconfirmed, note.index)
+        case Connected():
+            head = _CONNECTED_HEAD.pack(_CONNECTED, note.unapplied, len(note.servers))
+            return head + b"".join(_CONNECTED_FORM.pack(*server) for server in note.servers)
+        case KindWanted():
+            return bytes((_KIND, note.witness))
+        case _:
+            return bytes((_REPAIR,)) + msgpack.encode(note)
+
+
+def decode_note(data: bytes) -> Note:
+    """Decode a note. Raises ``ValueError`` if the bytes are not one."""
+    try:
+        if data[0] == _DIGEST and len(data) == _DIGEST_FORM.size:
+            return DigestFound(*_DIGEST_FORM.unpack(data)[1:])
+        if data[0] == _WANTED and len(data) == _WANTED_FORM.size:
+            return ImageWanted(*_WANTED_FORM.unpack(data)[1:])
+        if data[0] == _DISK and len(data) == _DISK_FORM.size:
+            return DiskRoom(_DISK_FORM.unpack(data)[1])
+        if data[0] == _MEMORY and len(data) == _MEMORY_FORM.size:
+            return MemoryRoom(*_MEMORY_FORM.unpack(data)[1:])
+        if data[0] == _ENTRY and len(data) == _ENTRY_FORM.size:
+            return EmptyEntryWanted(_ENTRY_FORM.unpack(data)[1])
+        if data[0] == _ASKED and len(data) == _ASKED_FORM.size:
+            return FreshnessAsked(*_ASKED_FORM.unpack(data)[1:])
+        if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size:
+            _, question, unconfirmed, index = _ANSWERED_FORM.unpack(data)
+            return FreshnessTold(question, index, unconfirmed)
+        if data[0] == _CONNECTED:
+            _, unapplied, count = _CONNECTED_HEAD.unpack_from(data)
+            servers = data[_CONNECTED_HEAD.size :]
+            if len(servers) == count * _CONNECTED_FORM.size:
+                return Connected(tuple(_CONNECTED_FORM.iter_unpack(servers)), unapplied)
+        if data[0] == _KIND and len(data) == 2 and data[1] <= 1:
+            return KindWanted(bool(data[1]))
+        if data[0] == _CHUNK:
+            _, index, term, offset, total = _CHUNK_FORM.unpack_from(data)
+            return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
+        if data[0] == _REPAIR:
+            return _REPAIR_DECODER.decode(data[1:])
+    except (struct.error, IndexError, DecodeError) as error:
+        raise ValueError(f"a note of a server is damaged: {error}") from error
+    raise ValueError("a note of a server is damaged or of a newer version")

@@ -1,0 +1,68 @@
+"""The reply of a server to a request of a gateway (``requests.py``).
+
+Results travel as finished Bolt bytes, which the gateway only copies to its client.
+
+In the terms of ``errors.py``, FAILED, NOT_LEADER, OVERLOADED and DECLINED say that the request was
+not done and never will be. Without any reply the outcome is unknown. For a write, the gateway then
+asks the next leader (``requests.Outcome``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import IntEnum
+
+from msgspec import Struct
+
+from rayft.actors.database.rpc.requests import Request
+
+__all__ = ["ANSWERS", "SUCCESSES", "Reply", "Status", "lost_replies"]
+
+
+class Status(IntEnum):
+    """How a request ended."""
+
+    DONE = 0  # all rows are here, and ``tail`` is the final summary
+    MORE = 1  # the rows that were asked for are here, and there are more
+    PARTIAL = 2  # the reply is full before all rows that were asked for: ask for the rest
+    FAILED = 3  # ``head`` is a status code, ``body`` a message, ``tail`` openCypher's name of it
+    NOT_LEADER = 4  # ``index`` is the term of the server that says so
+    OVERLOADED = 5
+    ABSENT = 6  # to Outcome and Settle: the write was not committed, and never will be
+    FORGOTTEN = 7  # to Outcome and Settle: the write is too long ago to tell
+    LOST = 8  # the server has answered, but could not keep the answer
+    DECLINED = 9  # to a Begin with ``only_if_small``: another server is to run the statement
+    ABORTED = 10  # unasked: the server has ended the open transaction with this id
+
+
+SUCCESSES = frozenset((Status.DONE, Status.MORE, Status.PARTIAL))
+# After these, no other server is asked.
+ANSWERS = SUCCESSES | {Status.FAILED, Status.ABSENT, Status.FORGOTTEN}
+
+
+class Reply(Struct, array_like=True, gc=False):
+    """A server's reply to a request. Fields travel by position: append new ones, with defaults."""
+
+    id: int
+    status: Status
+    index: int = 0  # the log index of what was read or written, for a bookmark
+    rows: int = 0  # in ``body``
+    head: bytes = b""  # the SUCCESS that answers RUN
+    body: bytes = b""  # RECORD messages, or the PackStream value that was asked for
+    tail: bytes = b""  # the SUCCESS that ends the result
+    attempt: int = 0  # the request's
+    legacy: bool = False  # the request's
+    committed: bool = False  # MORE, PARTIAL: the rows are those of a write that is committed
+    stale: bool = False  # NOT_LEADER: the server's state is older than the read allows
+    unwritten: bool = False  # the open transaction has nothing to commit so far
+    database: str = ""  # to a Begin that has succeeded: the name of its database, never an alias
+
+    def answering(self, request: Request) -> Reply:
+        """Address this reply to one sending of a request, and return it."""
+        self.attempt, self.legacy = request.attempt, request.legacy
+        return self
+
+
+def lost_replies(replies: Iterable[Reply]) -> list[Reply]:
+    """Small replies in place of those that take too much memory to keep."""
+    return [Reply(r.id, Status.LOST, attempt=r.attempt, legacy=r.legacy) for r in replies]

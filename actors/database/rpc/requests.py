@@ -1,0 +1,425 @@
+"""The requests that a gateway sends to a server: one class for each kind.
+
+A class's ``tag`` and the names of its fields are its form on the wire (``codec.py``), so they never
+change. A reader skips the fields that it does not know, and gives those that are missing their
+defaults. A new field therefore needs a default under which the request means what it meant before.
+
+``replies.py`` has the answers.
+"""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+from rayft.actors.database.auth.users import CLUSTER
+
+__all__ = [
+    "ANY_STALENESS",
+    "Administer",
+    "Backup",
+    "BackupLog",
+    "Begin",
+    "Cancel",
+    "ChangeDatabases",
+    "ChangeLog",
+    "ChangeOwnPassword",
+    "ChangeUsers",
+    "Commit",
+    "Discard",
+    "EraseDeletedData",
+    "FindDatabase",
+    "FreeMemory",
+    "Identify",
+    "Outcome",
+    "Pull",
+    "QueryStatistics",
+    "RaftInfo",
+    "ReadPart",
+    "Register",
+    "Release",
+    "Request",
+    "Restart",
+    "Restore",
+    "Rollback",
+    "Run",
+    "SetLanguage",
+    "Settle",
+    "ShowBranches",
+    "ShowDatabases",
+    "ShowLanguage",
+    "ShowMyself",
+    "ShowPast",
+    "ShowTransactions",
+    "ShowUsers",
+    "StateRequest",
+    "Statement",
+    "StorageInfo",
+    "Terminate",
+    "TokenUser",
+    "Unknown",
+    "Vouch",
+]
+
+# The ``staleness_ms_max`` of a read that takes whatever its server has, however old it is.
+ANY_STALENESS = 2**32 - 1
+
+
+class Statement(Struct, omit_defaults=True, gc=False):
+    """A statement of a client, and the form in which the client wants its result."""
+
+    query: str = ""
+    parameters: bytes = b""  # a PackStream map
+    dialect: int = 0  # how values are written: a place in ``dialects.DIALECTS``
+    rows: int = -1  # how many rows the first reply may have; -1 means all
+    qid: int = -1  # Bolt's number of the result in an explicit transaction, else -1
+    notifications: int = 0  # those that the client does not want (``bolt.notifications``)
+
+
+class TokenUser(Struct, frozen=True, gc=False):
+    """A user who has logged on with a token, which the gateway has verified."""
+
+    name: str
+    roles: tuple[str, ...] = ()
+
+
+class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kind", tag=0):
+    """The fields that all requests have. The gateway fills them in when it sends a request."""
+
+    id: int = 0  # rises with every request of a gateway, and is never used twice
+    # Each sending has a number of its own, which the reply repeats. Otherwise the late refusal of a
+    # deposed leader could pass for the answer of its successor.
+    attempt: int = 0
+    term: int = 0  # the term in which the server must lead; 0 if it need not lead
+    acknowledged: int = 0  # the gateway has answered its clients for all ids below this one
+    login: int = CLUSTER  # who asks, as in ``auth/users.py``
+    token_user: TokenUser | None = None  # who asks, if ``login`` is NOBODY
+    impersonated: str = ""  # the user with whose rights the request is to run
+    connection: int = 0  # the client's connection, which owns its cursors and transactions
+    timeout_ms: int = 0  # 0 means the server's limit
+    legacy: bool = False  # the request came in the form of format 3, and its reply must have it
+    # For requests about one database: its name or alias. Empty means the user's home database.
+    # Requests that continue a transaction are in that transaction's database.
+    database: str = ""
+
+    @property
+    def size(self) -> int:
+        """About how many bytes the request holds beyond its numbers."""
+        return 0
+
+
+class StateRequest(Request, kw_only=True, tag=-1):
+    """The base of requests that need a state of the database, and say how new it must be."""
+
+    read_only: bool = False  # any server may answer; otherwise only the leader does
+    # With ``read_only``: only the leader answers, once a majority has confirmed that it leads.
+    linearizable: bool = False
+    # With ``read_only``: the greatest age of the state when the request arrives. 0 asks for a
+    # linearizable read on any server, and -1 leaves the limit to the server.
+    staleness_ms_max: int = -1
+    bookmark: int = 0  # a log index that the state must include
+
+
+# --- Transactions ---------------------------------------------------------------------------------
+
+
+class Begin(StateRequest, kw_only=True, tag=1):
+    """Begin a transaction, whose id is this request's, and run its first statement if it has one.
+
+    The reply is that of the statement.
+    """
+
+    statement: Statement | None = None
+    autocommit: bool = False  # the transaction is committed when the statement has run
+    serializable: bool = False  # see ``execution/isolation/recording.py``
+    idempotency_key: bytes = b""  # at most one transaction with this key is ever committed
+    metadata: bytes = b""  # the client's own, for the change log: a PackStream map
+    client_address: str = ""  # both ends of the client's connection, for the change log
+    gateway_address: str = ""
+    only_if_small: bool = False  # the server answers DECLINED if the statement may take long
+    catalog_only: bool = False  # the client is in read mode: only projections may be changed
+
+    @property
+    def size(self) -> int:
+        statement = self.statement
+        return 0 if statement is None else len(statement.query) + len(statement.parameters)
+
+
+class _WithStatement(Request, kw_only=True, tag=-2):
+    statement: Statement
+
+    @property
+    def size(self) -> int:
+        return len(self.statement.query) + len(self.statement.parameters)
+
+
+class Run(_WithStatement, kw_only=True, tag=2):
+    """Run a statement in an open transaction."""
+
+    transaction: int
+
+
+class Pull(Request, kw_only=True, tag=3):
+    """Fetch more rows of a result. ``cursor`` is the id of the request that made the result."""
+
+    cursor: int
+    rows: int = -1
+
+
+class Discard(Request, kw_only=True, tag=4):
+    """End a result without its remaining rows."""
+
+    cursor: int
+
+
+class Commit(Request, kw_only=True, tag=5):
+    """Commit an open transaction. The reply's ``index`` is its bookmark."""
+
+    transaction: int
+
+
+class Rollback(Request, kw_only=True, tag=6):
+    """Roll an open transaction back."""
+
+    transaction: int
+
+
+class Release(Request, kw_only=True, tag=7):
+    """Forget a transaction without writes, which the gateway has committed. It has no reply."""
+
+    transaction: int
+
+
+class Cancel(Request, kw_only=True, tag=8):
+    """Drop the cursors, transactions and running statements of ``connection``. It has no reply."""
+
+
+class Outcome(StateRequest, kw_only=True, tag=9):
+    """Ask a leader whether this gateway's request ``write`` was committed in an earlier term.
+
+    ``statement`` is that of an autocommit write, without its parameters.
+    """
+
+    write: int
+    statement: Statement | None = None
+
+
+class Settle(Request, kw_only=True, tag=10):
+    """Ask whether the transaction with a key was committed. If it was not, it never will be."""
+
+    idempotency_key: bytes
+    since: int = 0  # a log index from before the transaction was first sent
+
+
+class ReadPart(_WithStatement, kw_only=True, tag=11):
+    """Read one of several parts of a result, in the state of an open transaction.
+
+    The transaction may belong to another gateway.
+    """
+
+    gateway: int
+    transaction: int
+    part: int  # from 0
+    parts: int
+
+
+class ShowTransactions(Request, tag=12):
+    """List the transactions on a server, as rows of ``running_transactions.ROW``."""
+
+
+class Terminate(Request, kw_only=True, tag=13):
+    """End transactions by their names. The reply maps each name to what came of it."""
+
+    names: list[str]
+
+
+class QueryStatistics(Request, kw_only=True, tag=14):
+    """Ask a server for the totals of its statements (``query_totals.py``), or have it drop them."""
+
+    reset: bool = False
+
+
+# --- Servers --------------------------------------------------------------------------------------
+
+
+class RaftInfo(Request, tag=20):
+    """Ask whether a server leads, and for its term."""
+
+
+class StorageInfo(Request, tag=21):
+    """Ask a server for the sizes of its graph, memory and files."""
+
+
+class FreeMemory(Request, tag=28):
+    """Have a server return the memory that it does not use. It answers when it has."""
+
+
+class EraseDeletedData(Request, kw_only=True, tag=29):
+    """Have a server erase what was deleted up to log index ``after``, or later, from its files.
+
+    The reply has the index of a clean checkpoint, and the rows of what may still hold values.
+    """
+
+    only: str = ""  # the one database whose graph is rewritten; empty for all
+    after: int = 0
+
+
+class Administer(Request, kw_only=True, tag=22):
+    """Have the leader execute a statement about servers. The reply has columns and rows."""
+
+    query: str
+    repeated: bool = False  # an earlier leader may have executed it
+
+
+class Restart(Request, tag=23):
+    """Have a server end in good order and be started again."""
+
+
+class Vouch(Request, kw_only=True, tag=24):
+    """Say that the gateway's own server runs, but is stalled (``raft/stalls.py``). It has no reply.
+
+    ``server_term`` and ``leader`` are what that server knew when it stalled.
+    """
+
+    server: int
+    server_term: int
+    leader: int
+
+
+# --- Databases ------------------------------------------------------------------------------------
+
+
+class FindDatabase(StateRequest, tag=37):
+    """Resolve ``database`` as Begin would, and fail as that would.
+
+    The reply's value is the one record, as ``directory.encode_records`` writes it.
+    """
+
+
+class ShowDatabases(StateRequest, kw_only=True, tag=38):
+    """List the databases that the user may see, or those of them that have one of ``names``.
+
+    The reply's value is a map: ``records`` (``directory.encode_records``), the name of the user's
+    ``home`` database, and whether the directory is ``inherited``.
+    """
+
+    names: list[str] | None = None  # an empty name stands for the home database
+    for_aliases: bool = False  # the privilege SHOW ALIAS counts, if it is granted or denied
+
+
+class ShowBranches(StateRequest, kw_only=True, tag=45):
+    """List the branches that the user may see, or those of them that have one ``parent``.
+
+    The reply's value is a map: ``records``, and the ``bytes`` of memory that each takes by itself.
+    """
+
+    parent: str = ""
+
+
+class ShowPast(StateRequest, kw_only=True, tag=50):
+    """List the databases that keep their past and that the user may see, or the one with ``name``.
+
+    The reply's value has a list for each: its name, its retention in seconds, its oldest moment in
+    milliseconds since 1970, and the bytes that its past takes and may take.
+    """
+
+    name: str = ""
+
+
+class ChangeDatabases(Request, kw_only=True, tag=39):
+    """Have the leader create, alter or drop a database, an alias or a branch.
+
+    The reply has a body only if nothing was changed.
+    """
+
+    change: bytes  # see ``databases/changes.py``
+
+
+class Backup(StateRequest, kw_only=True, tag=30):
+    """Read a server's graph as rows of bytes (``execution/backup.py``)."""
+
+    statement: Statement
+
+
+class BackupLog(_WithStatement, kw_only=True, tag=31):
+    """Read committed log entries from the leader, for an archive (``log_archiving.py``)."""
+
+
+class Restore(_WithStatement, kw_only=True, tag=32):
+    """Have the leader take one step of a restore."""
+
+
+class ChangeLog(Request, kw_only=True, tag=33):
+    """Set up the change log, or apply transactions of a followed database."""
+
+    change: bytes  # a PackStream map: see ``cdc.py``
+
+    @property
+    def size(self) -> int:
+        return len(self.change)
+
+
+class Register(Request, kw_only=True, tag=34):
+    """Keep a user's function under a name, or forget it if ``registration`` is empty."""
+
+    name: str
+    registration: bytes = b""
+
+    @property
+    def size(self) -> int:
+        return len(self.registration)
+
+
+class SetLanguage(Request, kw_only=True, tag=35):
+    """Set the default version of Cypher."""
+
+    version: int
+
+
+class ShowLanguage(Request, tag=36):
+    """Ask a server for the default version of Cypher, as far as it knows."""
+
+
+# --- Users ----------------------------------------------------------------------------------------
+
+
+class Identify(StateRequest, kw_only=True, tag=40):
+    """Ask for what a gateway needs to check a user's password (``user_registry.py``).
+
+    With ``read_only`` the server answers at once from what it knows.
+    """
+
+    name: str
+
+
+class ShowUsers(StateRequest, kw_only=True, tag=41):
+    """List users, roles or privileges (``user_registry.shown_users``)."""
+
+    with_hashes: bool = False
+    wanted: str = "users"  # or "roles", "members" (roles and users), or "privileges"
+    # Whose privileges are wanted; with neither, those of all roles.
+    users: list[str] = []
+    roles: list[str] = []
+
+
+class ShowMyself(StateRequest, kw_only=True, tag=42):
+    """Describe the user who asks."""
+
+    with_privileges: bool = False
+    # The request fails unless the user may call these procedures, which the gateway answers.
+    calls: list[str] = []
+
+
+class ChangeUsers(Request, kw_only=True, tag=43):
+    """Have the leader change users."""
+
+    change: bytes  # a PackStream map: see ``user_changes.change_record``
+
+
+class ChangeOwnPassword(Request, kw_only=True, tag=44):
+    """Have the leader change the password of the user who asks."""
+
+    change: bytes
+
+
+class Unknown(Request, tag=-3):
+    """Stands for a request of a kind that only a newer version knows. It is never sent."""

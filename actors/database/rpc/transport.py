@@ -1,0 +1,321 @@
+"""A server's one-way messages to other servers and gateways, and its watch on their health.
+
+A message goes through a channel (``channels.py``) where there is one, and else by a Ray call.
+Nothing here waits. A message that cannot be sent is dropped: Raft repeats it, and a gateway whose
+reply is lost asks again.
+
+Whoever is introduced is asked something at once. Its answer shows that it is in sight: Ray's head,
+which knows where it runs, is not needed to reach it any more. Its death is noticed by the ``watch``
+call that follows, which ends in an error when the process goes, some milliseconds later. When only
+the connection breaks the error is another one: the peer may live beyond a partition. It is kept
+then and looked for, because nobody will introduce it again.
+"""
+
+from __future__ import annotations
+
+import queue
+import threading
+import time
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future
+from typing import Any
+
+from ray.exceptions import ActorUnavailableError, RayError
+
+from rayft.actors.base import formats
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.channels import Channels
+from rayft.actors.database.rpc.codec import encode_replies
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.replies import Reply, lost_replies
+
+__all__ = ["FOREIGN", "LOST", "OUTDATED", "REMOVED", "Transport"]
+
+
+# Between two looks for a peer to which the connection broke.
+LOOK_AGAIN_SECONDS = 0.5
+# How often replies are forgotten that nobody came for.
+SWEEP_SECONDS = 10.0
+# Replies that wait for a gateway; see ``_Kept``. After a long partition gRPC lets two minutes pass
+# between two attempts to connect, so one direction may heal that much later than the other.
+KEPT_SECONDS = 180.0
+KEPT_BYTES_MAX = 16 * 2**20
+
+# Why a server is refused: it was removed from the cluster; it comes without the data directory that
+# it had; it belongs to another cluster; its version cannot read the log. All but the third end it.
+REMOVED, LOST, FOREIGN, OUTDATED = "removed", "lost", "foreign", "outdated"
+
+
+class _Kept:
+    """Replies to gateways that are not known here yet, or not any more, or out of sight.
+
+    A gateway that is introduced to this server may ask before this server is introduced to it, and
+    after a partition it may find this server first. A reply that were dropped then would be waited
+    for until the request's deadline, which is that of the longest query.
+    """
+
+    def __init__(self) -> None:
+        self._messages: dict[int, list[Sequence[Reply]]] = {}
+        self._since: dict[int, float] = {}
+        self._bytes = 0
+
+    def keep(self, gateway: int, replies: Sequence[Reply]) -> None:
+        """Keep replies for a gateway; beyond a limit, keep only markers that they were lost.
+
+        A gateway has a limit of requests under way, so what is left of them needs no other one.
+        """
+        if self._bytes + sum(map(_size, replies)) > KEPT_BYTES_MAX:
+            log.warning("replies to a gateway out of reach are dropped", replies=len(replies))
+            replies = lost_replies(replies)
+        self._bytes += sum(map(_size, replies))
+        self._since.setdefault(gateway, time.monotonic())
+        self._messages.setdefault(gateway, []).append(replies)
+
+    def take(self, gateway: int) -> list[Sequence[Reply]]:
+        """What was kept for a gateway, message by message; it is forgotten here."""
+        self._since.pop(gateway, None)
+        messages = self._messages.pop(gateway, [])
+        self._bytes -= sum(_size(reply) for replies in messages for reply in replies)
+        return messages
+
+    def sweep(self) -> None:
+        """Drop the replies for gateways that have not come back in time."""
+        oldest = time.monotonic() - KEPT_SECONDS
+        for gateway in [g for g, since in self._since.items() if since < oldest]:
+            self.take(gateway)
+
+
+def _size(reply: Reply) -> int:
+    return len(reply.head) + len(reply.body) + len(reply.tail) + 64
+
+
+class Transport:
+    """Sends a server's messages to peers and gateways, and notices when they end.
+
+    Any thread may call ``send``, ``reply`` and ``announce``.
+    """
+
+    def __init__(
+        self,
+        server_id: int,
+        *,
+        on_down: Callable[[int], None],
+        on_unreachable: Callable[[int], None],
+        on_gateway_down: Callable[[int], None],
+        on_gateway_back: Callable[[], None],
+        channels: Channels | None = None,
+    ) -> None:
+        self._server_id = server_id
+        self._on_down = on_down
+        self._on_unreachable = on_unreachable
+        self._on_gateway_down = on_gateway_down
+        self._on_gateway_back = on_gateway_back
+        self._channels = channels
+        self._peers: dict[int, Introduction] = {}
+        self._gateways: dict[int, Introduction] = {}  # by key
+        self._unseen: set[int] = set()  # keys of those that are out of sight
+        self._kept = _Kept()
+        self._watches: dict[Future[Any], Introduction] = {}
+        self._looks: dict[Future[Any], Introduction] = {}  # calls to those that are not in sight
+        self._ended_calls: queue.SimpleQueue[Future[Any]] = queue.SimpleQueue()  # of both
+        self._out_of_sight: list[tuple[float, Introduction]] = []  # when to look for whom
+        self._lock = threading.Lock()
+        self._thread = threading.Thread(target=self._watch, name="watch", daemon=True)
+
+    def start(self) -> None:
+        self._thread.start()
+
+    def meet(self, newcomer: Introduction) -> bool:
+        """Record a server or gateway in place of its older self; return whether it is new."""
+        kept: list[Sequence[Reply]] = []
+        with self._lock:
+            if newcomer.kind == "server":
+                if newcomer.server_id == self._server_id:
+                    return False
+                known = self._peers.get(newcomer.server_id)
+                if (
+                    known is not None
+                    and known.directory == newcomer.directory
+                    and known.incarnation >= newcomer.incarnation
+                ):
+                    return False
+                self._peers[newcomer.server_id] = newcomer
+            else:
+                if newcomer.key in self._gateways:
+                    return False
+                self._gateways[newcomer.key] = newcomer
+                kept = self._kept.take(newcomer.key)
+            self._looks[self._future(newcomer.handle.describe.remote())] = newcomer
+        log.info("met", kind=newcomer.kind, id=newcomer.server_id, life=newcomer.incarnation)
+        if self._channels is not None and newcomer.kind == "server":
+            self._channels.connect(newcomer.server_id, newcomer.endpoints, newcomer.secret)
+        for replies in kept:
+            self.reply(newcomer.key, replies)
+        return True
+
+    def gateways(self) -> list[Introduction]:
+        """The gateways of this server that have been introduced."""
+        with self._lock:
+            return [one for one in self._gateways.values() if one.server_id == self._server_id]
+
+    def send(self, peer: int, data: bytes) -> None:
+        if self._channels is not None and self._channels.send(peer, data):
+            return
+        known = self._peers.get(peer)
+        if known is None:
+            return
+        try:
+            known.handle.deliver.remote(data)
+        except RayError:
+            self._on_unreachable(peer)
+
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
+        if self._channels is not None and self._channels.reply(gateway, replies):
+            return
+        known = self._gateways.get(gateway)
+        if known is None or gateway in self._unseen:
+            with self._lock:
+                known = self._gateways.get(gateway)
+                if known is None or gateway in self._unseen:
+                    self._kept.keep(gateway, replies)
+                    return
+        try:
+            known.handle.deliver.remote(self._server_id, encode_replies(replies))
+        except RayError:
+            log.warning("a reply could not be sent", gateway=known.server_id)
+
+    def connected(self) -> tuple[tuple[int, int], ...]:
+        """The (id, incarnation) of each server that has answered and has not been lost."""
+        with self._lock:
+            seen = [peer for peer in self._watches.values() if peer.kind == "server"]
+        return tuple(sorted((peer.server_id, peer.incarnation) for peer in seen))
+
+    def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
+        """Tell all gateways who leads, as far as this server knows."""
+        for known in list(self._gateways.values()):
+            try:
+                known.handle.announce.remote(server_id, incarnation, term, leader, role)
+            except RayError:
+                continue
+
+    def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
+        """Tell all gateways which members may answer reads on their own."""
+        for known in list(self._gateways.values()):
+            try:
+                known.handle.announce_readers.remote(term, readers)
+            except RayError:
+                continue
+
+    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+        """Tell the gateways that understand it which members do not answer the leader."""
+        for known in list(self._gateways.values()):
+            try:
+                if known.format >= formats.TYPED_MESSAGES:
+                    known.handle.announce_unheard.remote(term, members)
+            except RayError:
+                continue
+
+    def refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
+        """Tell a server why it must not take part; see ``ServerActor.refused``."""
+        log.warning("refused", id=newcomer.server_id, life=newcomer.incarnation, reason=reason)
+        try:
+            newcomer.handle.refused.remote(self._server_id, kind, reason)
+        except RayError:
+            return
+
+    def dismiss(self, peer: int, reason: str) -> None:
+        """Tell a server that is known here that it was removed."""
+        known = self._peers.get(peer)
+        if known is not None:
+            self.refuse(known, REMOVED, reason)
+
+    def _future(self, call: Any) -> Future[Any]:
+        """The future of an actor call, whose completion wakes the watching thread."""
+        future: Future[Any] = call.future()
+        future.add_done_callback(self._ended_calls.put)
+        return future
+
+    def _watch(self) -> None:
+        while True:
+            self._look_again()
+            with self._lock:
+                self._kept.sweep()
+            try:
+                wait = LOOK_AGAIN_SECONDS if self._out_of_sight else SWEEP_SECONDS
+                self._ended(self._ended_calls.get(timeout=wait))
+            except queue.Empty:
+                continue
+
+    def _ended(self, call: Future[Any]) -> None:
+        """Handle the completion of a ``watch`` call, or of a probe of a peer."""
+        with self._lock:
+            found = self._looks.pop(call, None)
+            peer = found or self._watches.pop(call)
+        try:
+            call.result()
+        except ActorUnavailableError:
+            self._lost_sight(peer, news=found is None)
+        except RayError:
+            self._gone(peer)
+        else:
+            if found is None:
+                self._gone(peer)
+            else:
+                self._seen(peer)
+
+    def _lost_sight(self, peer: Introduction, *, news: bool) -> None:
+        """Handle a broken connection to a peer, which may be dead or beyond a partition."""
+        self._out_of_sight.append((time.monotonic() + LOOK_AGAIN_SECONDS, peer))
+        if peer.kind == "gateway":
+            with self._lock:
+                self._unseen.add(peer.key)
+        if news:
+            log.info("unreachable", kind=peer.kind, id=peer.server_id, life=peer.incarnation)
+            if peer.kind == "server":
+                self._on_unreachable(peer.server_id)
+
+    def _look_again(self) -> None:
+        """Probe the unreachable peers that are due, unless they have been replaced."""
+        due = [peer for at, peer in self._out_of_sight if at <= time.monotonic()]
+        if not due:
+            return
+        self._out_of_sight = [entry for entry in self._out_of_sight if entry[1] not in due]
+        for peer in due:
+            if self._is_known(peer):
+                with self._lock:
+                    self._looks[self._future(peer.handle.describe.remote())] = peer
+
+    def _is_known(self, peer: Introduction) -> bool:
+        if peer.kind == "gateway":
+            return self._gateways.get(peer.key) is peer
+        return self._peers.get(peer.server_id) is peer
+
+    def _seen(self, peer: Introduction) -> None:
+        """Start watching a peer that has answered, for the first time or again."""
+        log.info("reachable", kind=peer.kind, id=peer.server_id, life=peer.incarnation)
+        with self._lock:
+            self._watches[self._future(peer.handle.watch.remote())] = peer
+            back = peer.key in self._unseen
+            self._unseen.discard(peer.key)
+            kept = self._kept.take(peer.key) if back else []
+        for replies in kept:
+            self.reply(peer.key, replies)
+        if back:
+            self._on_gateway_back()
+
+    def _gone(self, gone: Introduction) -> None:
+        """Forget a peer whose process has died or stopped."""
+        with self._lock:
+            known = self._is_known(gone)
+            self._unseen.discard(gone.key)
+            if known and gone.kind == "gateway":
+                del self._gateways[gone.key]
+            elif known:
+                del self._peers[gone.server_id]
+        log.info("process ended", kind=gone.kind, id=gone.server_id, life=gone.incarnation)
+        if gone.kind == "gateway":
+            self._on_gateway_down(gone.key)
+        elif known:  # else its next life is here already
+            if self._channels is not None:
+                self._channels.forget(gone.server_id)
+            self._on_down(gone.server_id)

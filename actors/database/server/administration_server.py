@@ -1,0 +1,641 @@
+"""Statements about the cluster, executed by the leader: changes of membership, transfer, SHOW.
+
+The ``Administrator`` belongs to the server loop's thread and receives all events there: requests,
+introductions of servers and gateways, what the core proposed or refused, and, after each batch of
+events, that time has passed (``turn``). It knows no thread, socket or clock.
+
+What becomes of a statement. A *change* is proposed as one entry of the log and answered when that
+entry is committed. While another change is on its way, or the new leader's first entry is, it waits
+for its turn, ``PATIENCE_SECONDS`` at most. If the leadership is lost before the statement was
+proposed, the answer is NOT_LEADER and the gateway asks the next leader; if after, there is no
+answer, and the gateway sends it again to a leader of a later term with ``cursor`` 1: "an earlier
+leader may have done it". That leader, once its own first entry is committed, has the change in its
+membership or never will, so it says what is so, or does it.
+
+``ADD SERVER`` and ``REPLACE SERVER`` wait until the new server has introduced itself, because its
+data directory's name goes into the membership with its address (``addresses.py``). Whoever starts
+servers finds in ``wanted`` which ones are asked for. One that is to be a witness is notified first
+(``KindWanted``): it starts again, without a graph, before it is sent any data.
+
+For the members that a cluster began with, whose names are in no entry, the leader adds address and
+directory by itself once it has met them; and a member that introduces itself, with its own
+directory, from another address than before has moved, which is noted in the same way.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from rayft.actors.base import formats
+from rayft.actors.base.addresses import Place
+from rayft.actors.base.formats import installed_version
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Administer
+from rayft.actors.database.server.administration_table import PeerRecord, refusal_text, server_rows
+from rayft.actors.database.server.preferred_leader import PreferredLeader
+from rayft.actors.database.state_machine.events import FIRST_TOKEN, NOBODYS_TOKEN
+from rayft.actors.database.statements.administration import parse_server_action
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.actors.raft.messages import (
+    AddMember,
+    ChangeMembership,
+    MembershipChange,
+    PeerDown,
+    ReadIndex,
+    RemoveMember,
+    SetAddress,
+    SetRole,
+    TransferLeadership,
+)
+from rayft.actors.raft.ready import RefusalReason, Role
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax.commands import (
+    AddServer,
+    DemoteServer,
+    PromoteServer,
+    RemoveServer,
+    ReplaceServer,
+    ServerAction,
+    ShowServers,
+    TransferTo,
+)
+from rayft.graph.errors import CypherSyntaxError, GraphError
+
+__all__ = [
+    "AdminRequest",
+    "Administrator",
+    "AdministratorEvent",
+    "GatewayGone",
+    "GatewayMet",
+    "PeerMet",
+    "PeerRefused",
+]
+
+
+# How long a statement waits for a change before it, and for a server to be started: less than the
+# gateway waits for its answer.
+PATIENCE_SECONDS = 15.0
+START_PATIENCE_SECONDS = 45.0
+# Statements under way at once on one leader.
+STATEMENTS_MAX = 64
+# Between two tries: of a statement that must wait, and of the leader's own notes.
+RETRY_SECONDS = 0.05
+NOTE_RETRY_SECONDS = 1.0
+
+_PACKER = Packer()
+_WAIT = (RefusalReason.CHANGE_IN_PROGRESS, RefusalReason.NOT_READY, RefusalReason.TRANSFERRING)
+
+
+@dataclass(frozen=True, slots=True)
+class AdminRequest:
+    """A client's statement about servers. ``deadline`` is in seconds of the server's clock."""
+
+    gateway: int
+    request: Administer
+    deadline: float
+
+
+@dataclass(frozen=True, slots=True)
+class PeerMet:
+    """The event that a server has introduced itself and was accepted.
+
+    ``peers`` are the data directories that it knows, ``format`` is the newest that it reads
+    (``formats.py``), ``version`` is its release, and ``witness`` says that it keeps no graph.
+    """
+
+    server_id: int
+    incarnation: int
+    place: Place = field(default_factory=Place)
+    peers: tuple[tuple[int, str], ...] = ()
+    format: int = formats.NEWEST
+    version: str = ""
+    witness: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PeerRefused:
+    """The event that a server was refused when it introduced itself. ``note`` is the reason."""
+
+    server_id: int
+    note: str
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayMet:
+    """The event that a server's gateway has started at ``address``; ``open`` if it needs no login.
+
+    ``key`` identifies the process. One server may have several at one address.
+    """
+
+    server_id: int
+    address: str
+    open: bool = False
+    key: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class GatewayGone:
+    """The event that a gateway's process has ended."""
+
+    key: int
+
+
+AdministratorEvent = AdminRequest | PeerMet | PeerRefused | GatewayMet | GatewayGone | PeerDown
+
+
+@dataclass(slots=True)
+class _Pending:
+    """A statement about servers that has not been answered yet."""
+
+    gateway: int
+    request: Administer
+    statement: ServerAction
+    patience: float  # the time until which it may wait to be proposed
+    deadline: float
+    index: int = 0  # of its entry, once proposed
+    term: int = 0
+    proposed: bool = False  # handed to the core, which has not refused it
+    retry_at: float = 0.0
+    reason: RefusalReason | None = None  # why it waits
+
+
+class Administrator:
+    """Executes statements about servers on the leader: membership, transfer and SHOW SERVERS.
+
+    Args:
+        core: the Raft core, which is given membership changes, reads and transfers.
+        reply: sends a reply to a gateway.
+        place, incarnation: those of this server.
+        silent_ms: after so long without an answer a server counts as down.
+        unhealthy: returns the servers' health problems, by id.
+        has_users: whether the cluster has any, so that clients should have to log on.
+        preferred: chooses the preferred leader.
+        send: sends a note to another server.
+        log_format: the format that all members read (``formats.py``).
+    """
+
+    def __init__(
+        self,
+        core: RaftCore,
+        reply: Callable[[int, Reply], None],
+        *,
+        place: Place = Place(),  # noqa: B008  # immutable
+        incarnation: int = 0,
+        silent_ms: int = 1000,
+        unhealthy: Callable[[], Mapping[int, str]] = dict,
+        has_users: Callable[[], bool] = bool,
+        preferred: PreferredLeader | None = None,
+        send: Callable[[int, Note], None] = lambda peer, note: None,
+        log_format: Callable[[], int] = lambda: formats.NEWEST,
+    ) -> None:
+        self._send = send
+        self._log_format = log_format
+        self._core = core
+        self._reply = reply
+        self._silent_ms = silent_ms
+        self._unhealthy = unhealthy
+        self._has_users = has_users
+        self._preferred = preferred or PreferredLeader((), silent_ms, bool)
+        me = PeerRecord(place, alive=True, incarnation=incarnation, version=installed_version())
+        self.met: dict[int, PeerRecord] = {core.server_id: me}
+        self.refusal = ""  # why no statement may change the servers, if that is so
+        # The addresses, by id, of servers to be added that have not started.
+        self.wanted: dict[int, str] = {}
+        self._pending: dict[int, _Pending] = {}  # by token
+        self._notes: set[int] = set()  # tokens of the leader's own changes
+        self._note_at = 0.0
+        self._next_token = FIRST_TOKEN
+        self._now = 0.0
+        self._caught_up: set[int] = set()  # the learners that have caught up under this leadership
+
+    # ----------------------------------------------------------------- news
+
+    def take(self, event: AdministratorEvent, now: float) -> None:
+        """Handle a request or an event about a peer.
+
+        ``now`` is in seconds of the server's clock.
+        """
+        self._now = now
+        if isinstance(event, AdminRequest):
+            self._ask(event)
+        elif isinstance(event, PeerDown):
+            if event.peer in self.met:
+                self.met[event.peer].alive = False
+        elif isinstance(event, GatewayGone):
+            for known in self.met.values():
+                known.gateways.discard(event.key)
+                if not known.gateways:
+                    known.bolt_address = ""
+        else:
+            known = self.met.setdefault(event.server_id, PeerRecord())
+            if isinstance(event, PeerMet):
+                known.place, known.alive, known.note = event.place, True, ""
+                known.incarnation, known.version = event.incarnation, event.version
+                known.witness = event.witness
+                known.connected = None if known.connected is None else {}
+                self._note_at = 0.0
+            elif isinstance(event, GatewayMet):
+                known.bolt_address, known.open = event.address, event.open
+                known.gateways.add(event.key)
+            else:  # the one that the id belongs to may be there all the same
+                known.note = event.note
+
+    def connected(self, server_id: int, note: Connected) -> None:
+        """Record which peers a server can reach, and how many entries it has yet to apply."""
+        known = self.met.setdefault(server_id, PeerRecord())
+        known.connected, known.unapplied = dict(note.servers), note.unapplied
+
+    # ----------------------------------------------------------------- requests
+
+    def _ask(self, event: AdminRequest) -> None:
+        """Accept a client's statement if this server leads, and start on it."""
+        request = event.request
+        if self._core.role is not Role.LEADER or request.term != self._core.term:
+            self._not_leader(event.gateway, request)
+            return
+        try:
+            statement = parse_server_action(request.query)
+        except CypherSyntaxError as error:
+            self._fail(event.gateway, request, str(error), codes.STATEMENT_SYNTAX_ERROR)
+            return
+        if self.refusal and not isinstance(statement, ShowServers):
+            self._fail(event.gateway, request, self.refusal, codes.UNSUPPORTED_COMMAND)
+            return
+        if len(self._pending) >= STATEMENTS_MAX:
+            self._answer(event.gateway, request, Status.OVERLOADED)
+            return
+        adds = isinstance(statement, AddServer | ReplaceServer)
+        seconds = START_PATIENCE_SECONDS if adds else PATIENCE_SECONDS
+        patience = min(event.deadline, self._now + seconds)
+        pending = _Pending(event.gateway, request, statement, patience, event.deadline)
+        self._try(pending)
+
+    def _try(self, pending: _Pending) -> None:
+        """Pass a pending statement to the Raft core, or let it wait if that is not possible yet."""
+        statement = pending.statement
+        if isinstance(statement, ShowServers):
+            self._core.step(ReadIndex(self._keep(pending)))
+            return
+        if pending.request.repeated:
+            if not self._is_settled():
+                self._wait(pending, RefusalReason.NOT_READY)
+                return
+            if self._is_in_effect(statement):
+                self._done(pending)
+                return
+        if isinstance(statement, TransferTo):
+            self._transfer(pending, statement.server_id)
+            return
+        if getattr(statement, "witness", False):
+            try:
+                formats.require(
+                    formats.WITNESSES, self._log_format(), "A membership with a witness"
+                )
+            except GraphError as error:
+                self._fail(pending.gateway, pending.request, error.message, error.code)
+                return
+        change = self._change(statement)
+        if change is None:  # the server to be added has not come yet
+            self._wait(pending, None)
+            return
+        pending.proposed = True
+        self._core.step(ChangeMembership(self._keep(pending), change))
+
+    def _transfer(self, pending: _Pending, target: int) -> None:
+        if target == self._core.server_id:
+            self._done(pending)
+            return
+        pending.proposed = True
+        self._core.step(TransferLeadership(self._keep(pending), target))
+
+    def _change(self, statement: ServerAction) -> MembershipChange | None:
+        """The membership change for a statement; None while the new server has not appeared."""
+        match statement:
+            case AddServer(server_id, address, learner, witness):
+                role = MemberRole.LEARNER if learner else MemberRole.JOINING
+                return self._addition(server_id, address, role, 0, witness=witness)
+            case ReplaceServer(old_id, server_id, address, witness):
+                role = MemberRole.JOINING
+                return self._addition(server_id, address, role, old_id, witness=witness)
+            case RemoveServer(server_id):
+                return RemoveMember(server_id)
+            case PromoteServer(server_id):
+                return SetRole(server_id, MemberRole.VOTER)
+            case DemoteServer(server_id):
+                return SetRole(server_id, MemberRole.LEARNER)
+            case _:
+                raise AssertionError(statement)
+
+    def _addition(
+        self, server_id: int, address: str, role: MemberRole, replaces: int, *, witness: bool
+    ) -> MembershipChange | None:
+        membership = self._core.membership
+        if server_id > membership.last_used_id:  # else the core says what is wrong
+            known = self.met.get(server_id)
+            if known is None or not known.alive or not known.place.directory:
+                self.wanted[server_id] = address
+                return None
+            if known.witness != witness:
+                self._send(server_id, KindWanted(witness))
+                return None
+            self.wanted.pop(server_id, None)
+            directory = known.place.directory
+        else:
+            directory = ""
+        return AddMember(server_id, role, Place(address, directory).text(), replaces, witness)
+
+    def _is_settled(self) -> bool:
+        """Whether an entry of this leader's own term is committed, and the membership with it."""
+        core = self._core
+        committed = core.commit_index
+        return (
+            core.log.term_at(committed) == core.term and core.log.configuration.index <= committed
+        )
+
+    def _is_in_effect(self, statement: ServerAction) -> bool:
+        """Whether the membership already shows a statement's effect, from an earlier leader."""
+        membership = self._core.membership
+        match statement:
+            case AddServer(server_id) | ReplaceServer(_, server_id):
+                return membership.get(server_id) is not None
+            case RemoveServer(server_id):
+                return membership.get(server_id) is None and server_id <= membership.last_used_id
+            case PromoteServer(server_id):
+                return server_id in membership.voters
+            case DemoteServer(server_id):
+                member = membership.get(server_id)
+                return member is not None and member.role is MemberRole.LEARNER
+            case TransferTo(server_id):
+                return server_id in (0, self._core.server_id)
+            case _:
+                return False
+
+    # ----------------------------------------------------------------- what the core says
+
+    def proposed(self, token: int, index: int, term: int) -> None:
+        """Record the index and term at which a membership change was appended."""
+        pending = self._pending.get(token)
+        if pending is not None:
+            pending.index, pending.term = index, term
+
+    def refused(self, token: int, reason: RefusalReason) -> None:
+        """Handle the core's refusal of a membership change or a leadership transfer."""
+        if token in self._notes:
+            self._notes.discard(token)
+            self._note_at = self._now + NOTE_RETRY_SECONDS
+            return
+        pending = self._pending.pop(token, None)
+        if pending is None:
+            return
+        pending.proposed = False
+        if reason is RefusalReason.NOT_LEADER:
+            self._not_leader(pending.gateway, pending.request)
+        elif reason is RefusalReason.OVERLOADED:
+            self._answer(pending.gateway, pending.request, Status.OVERLOADED)
+        elif reason in _WAIT:
+            self._wait(pending, reason)
+        else:
+            self._refuse(pending, reason)
+
+    def reads_ready(self, tokens: list[int]) -> None:
+        """Answer the statements that waited for a majority to confirm the leadership."""
+        for token in tokens:
+            pending = self._pending.pop(token, None)
+            if pending is not None:
+                self._done(pending)
+
+    def reads_failed(self, tokens: list[int]) -> None:
+        for token in tokens:
+            pending = self._pending.pop(token, None)
+            if pending is not None:
+                self._not_leader(pending.gateway, pending.request)
+
+    # ----------------------------------------------------------------- time
+
+    @property
+    def follows_log(self) -> bool:
+        """Whether ``turn`` must also be called after events that only concern writes and reads."""
+        return bool(self._pending or self._core.log.membership.learners)
+
+    def turn(self, now: float) -> None:
+        """Answer, retry or give up the pending statements. It runs after a batch of events."""
+        self._now = now
+        for token, pending in list(self._pending.items()):
+            self._advance(token, pending)
+        if self._core.role is Role.LEADER:
+            self._note_places()
+            self._note_learners()
+            self._transfer_to_preferred()
+        else:
+            self._preferred.forget()
+            self.wanted.clear()
+            self._notes.clear()
+            self._caught_up.clear()
+
+    def _advance(self, token: int, pending: _Pending) -> None:
+        leads = self._core.role is Role.LEADER and self._core.term == pending.request.term
+        if isinstance(pending.statement, TransferTo) and pending.proposed:
+            self._advance_transfer(token, pending, leads)
+        elif pending.index:
+            if self._is_committed(pending):
+                del self._pending[token]
+                self._done(pending)
+        elif not leads:
+            if not pending.proposed:
+                del self._pending[token]
+                self._not_leader(pending.gateway, pending.request)
+        elif not pending.proposed and not isinstance(pending.statement, ShowServers):
+            if self._now >= pending.patience:
+                del self._pending[token]
+                self._refuse(pending, pending.reason)
+            elif self._now >= pending.retry_at:
+                del self._pending[token]
+                self._try(pending)
+        if self._now >= pending.deadline:  # its gateway does not wait for it any more
+            self._pending.pop(token, None)
+
+    def _advance_transfer(self, token: int, pending: _Pending, leads: bool) -> None:
+        leader = self._core.leader
+        if leads or not leader:
+            return  # not decided yet
+        del self._pending[token]
+        assert isinstance(pending.statement, TransferTo)
+        wanted = pending.statement.server_id
+        if wanted in (0, leader):
+            self._done(pending)
+        else:
+            self._fail(
+                pending.gateway,
+                pending.request,
+                f"Server {leader} was elected instead of server {wanted}. Try again.",
+                codes.DATABASE_UNAVAILABLE,
+            )
+
+    def _is_committed(self, pending: _Pending) -> bool:
+        log_ = self._core.log
+        index = pending.index
+        return index <= self._core.commit_index and (
+            index < log_.first_index or log_.term_at(index) == pending.term
+        )
+
+    def _transfer_to_preferred(self) -> None:
+        """Transfer the leadership to the operator's preferred server, when that is possible."""
+        server = self._preferred.successor(self._core, self.met, self._unhealthy, self._now)
+        if server:
+            log.info("transferring the leadership to the preferred server", server=server)
+            self._core.step(TransferLeadership(NOBODYS_TOKEN, server))
+
+    # ----------------------------------------------------------------- the leader's own notes
+
+    def _note_places(self) -> None:
+        """Propose the members' addresses and directories that the membership lacks."""
+        if self._now < self._note_at or self._notes or not self._is_settled():
+            return
+        self._note_at = self._now + NOTE_RETRY_SECONDS
+        for member in self._core.membership.members:
+            known = self.met.get(member.server_id)
+            if known is None or not known.alive or not known.place.directory:
+                continue
+            recorded = Place.of(member.address)
+            place = Place(known.place.address or recorded.address, known.place.directory)
+            # Another directory than the noted one is a stranger's; the envelope refuses it.
+            if recorded == place or recorded.directory not in ("", place.directory):
+                continue
+            token = self._new_token()
+            self._notes = {token}
+            text = place.text()
+            log.info("noting a member's place", member=member.server_id, place=text)
+            self._core.step(ChangeMembership(token, SetAddress(member.server_id, text)))
+            return
+
+    def membership_changed(self, membership: Membership) -> None:
+        """Log a new membership, and check its members' addresses again."""
+        self._notes.clear()
+        self._note_at = 0.0
+        log.info("membership", members=_described(membership))
+
+    def _note_learners(self) -> None:
+        membership = self._core.membership
+        if not membership.learners:
+            self._caught_up.clear()
+            return
+        committed = self._core.commit_index
+        progress = {p.peer: p.match_index for p in self._core.status().progress}
+        for server_id in membership.learners:
+            if progress.get(server_id, -1) >= committed:
+                self._caught_up.add(server_id)
+
+    @property
+    def readers(self) -> tuple[int, ...]:
+        """The members that may answer reads: voters with a graph, and caught-up learners."""
+        membership = self._core.membership
+        learners = [
+            m.server_id
+            for m in membership.members
+            if m.role is MemberRole.LEARNER and m.server_id in self._caught_up
+        ]
+        voters = set(membership.voters) - set(membership.witnesses)
+        return tuple(sorted((*voters, *learners)))
+
+    @property
+    def unheard(self) -> tuple[int, ...]:
+        """The members that have not answered this leader lately."""
+        since_ms = int(self._now * 1000) - self._silent_ms
+        return tuple(p.peer for p in self._core.status().progress if p.heard_ms < since_ms)
+
+    # ----------------------------------------------------------------- answers
+
+    def _keep(self, pending: _Pending) -> int:
+        token = self._new_token()
+        self._pending[token] = pending
+        return token
+
+    def _new_token(self) -> int:
+        self._next_token += 1
+        return self._next_token
+
+    def _wait(self, pending: _Pending, reason: RefusalReason | None) -> None:
+        pending.reason = reason
+        pending.retry_at = self._now + RETRY_SECONDS
+        self._keep(pending)
+
+    def _done(self, pending: _Pending) -> None:
+        statement = pending.statement
+        if isinstance(statement, ShowServers):
+            now_ms = int(self._now * 1000)
+            fields, rows = server_rows(
+                self._core,
+                self.met,
+                self._silent_ms,
+                now_ms,
+                self._unhealthy(),
+                has_users=self._has_users(),
+            )
+        else:
+            fields, rows = ["result"], [[_result_text(statement, self._core.leader)]]
+            log.info("administration", statement=str(statement), index=pending.index)
+        body = _PACKER.pack([fields, rows])
+        self._answer(pending.gateway, pending.request, Status.DONE, body=body)
+
+    def _refuse(self, pending: _Pending, reason: RefusalReason | None) -> None:
+        code, message = refusal_text(pending.statement, reason, self._core, self.met)
+        self._fail(pending.gateway, pending.request, message, code)
+        if isinstance(pending.statement, AddServer | ReplaceServer):
+            self.wanted.pop(pending.statement.server_id, None)
+
+    def _fail(self, gateway: int, request: Administer, message: str, code: str) -> None:
+        head, body = code.encode(), message.encode()
+        self._answer(gateway, request, Status.FAILED, head=head, body=body)
+
+    def _not_leader(self, gateway: int, request: Administer) -> None:
+        self._answer(gateway, request, Status.NOT_LEADER, self._core.term)
+
+    def _answer(
+        self,
+        gateway: int,
+        request: Administer,
+        status: Status,
+        index: int = 0,
+        head: bytes = b"",
+        body: bytes = b"",
+    ) -> None:
+        reply = Reply(request.id, status, index, head=head, body=body).answering(request)
+        self._reply(gateway, reply)
+
+
+def _result_text(statement: ServerAction, leader: int) -> str:
+    match statement:
+        case AddServer(server_id, _, True):
+            return f"server {server_id} is a learner; SHOW SERVERS shows how far it is"
+        case AddServer(server_id, _, _, True):
+            return f"server {server_id} is joining as a witness; SHOW SERVERS shows how far it is"
+        case AddServer(server_id):
+            return (
+                f"server {server_id} is joining and will vote once it has caught up; SHOW SERVERS "
+                "shows how far it is"
+            )
+        case ReplaceServer(old_id, server_id):
+            return (
+                f"server {server_id} is joining. Once it has caught up, it votes and server "
+                f"{old_id} is removed; SHOW SERVERS shows how far it is"
+            )
+        case RemoveServer(server_id):
+            return f"server {server_id} has been removed; its id cannot be used again"
+        case PromoteServer(server_id):
+            return f"server {server_id} votes"
+        case DemoteServer(server_id):
+            return f"server {server_id} is a learner now, and no longer votes"
+        case _:
+            return f"server {leader} leads"
+
+
+def _described(membership: Membership) -> Mapping[str, str]:
+    return {
+        str(m.server_id): f"{'WITNESS' if m.witness else m.role.name} {m.address}"
+        for m in membership.members
+    }

@@ -1,0 +1,311 @@
+"""The rows of SHOW SERVERS, and the error texts for refused changes of membership.
+
+Plain functions over the core's state and over whom this server has met; used by the leader alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from rayft.actors.base.addresses import Place
+from rayft.actors.database.statements.administration import OPEN_NOTE, SERVER_COLUMNS
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.election import UNAPPLIED_MAX
+from rayft.actors.raft.membership import MemberEntry, MemberRole
+from rayft.actors.raft.ready import ProgressState, ProgressStatus, RefusalReason
+from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.commands import (
+    AddServer,
+    DemoteServer,
+    PromoteServer,
+    RemoveServer,
+    ReplaceServer,
+    ServerAction,
+)
+
+__all__ = ["PeerRecord", "refusal_text", "server_rows"]
+
+
+@dataclass(slots=True)
+class PeerRecord:
+    """What this server knows of another one that has introduced itself."""
+
+    place: Place = field(default_factory=Place)
+    alive: bool = False  # its process had not ended when we last heard of it
+    bolt_address: str = ""
+    gateways: set[int] = field(default_factory=set)  # keys of those that run at that address
+    open: bool = False  # its clients are administrators without a password
+    note: str = ""  # why a server with this id is refused
+    incarnation: int = 0  # how often it has been started
+    version: str = ""
+    # The incarnations of others that it can send to, by server id. Older versions do not report
+    # them.
+    connected: Mapping[int, int] | None = None
+    unapplied: int = 0  # committed entries that it has not applied, as it said itself
+    witness: bool = False  # it keeps the log and no graph
+
+
+def server_rows(
+    core: RaftCore,
+    met: Mapping[int, PeerRecord],
+    silent_ms: int,
+    now_ms: int,
+    unhealthy: Mapping[int, str],
+    *,
+    has_users: bool,
+) -> tuple[list[str], list[list[Any]]]:
+    """The columns and rows of SHOW SERVERS: the members by id, then running non-members.
+
+    ``unhealthy`` has the servers' health problems by id. ``has_users`` says whether clients should
+    have to log on.
+    """
+    membership, status = core.membership, core.status()
+    progress = {p.peer: p for p in status.progress}
+    up = [p.peer for p in status.progress if now_ms - p.heard_ms <= silent_ms]
+    rows = []
+    for member in membership.members:
+        known = met.get(member.server_id, PeerRecord())
+        if member.server_id == core.server_id:
+            numbers: list[Any] = ["up", status.last_index, 0, 0]
+        else:
+            seen = progress.get(member.server_id)
+            numbers = _follower(seen, status.last_index, silent_ms, now_ms)
+        address = Place.of(member.address).address or known.place.address
+        notes = _member_notes(member, progress.get(member.server_id), unhealthy)
+        if member.witness and member.server_id == core.server_id:
+            notes.append("brings another server up to date, which will then lead")
+        notes += _missing_connections(member.server_id, up, met)
+        if member.server_id in up and known.unapplied > UNAPPLIED_MAX:
+            notes.append("is applying its log and could not lead yet")
+        if has_users and known.open:
+            notes.append(OPEN_NOTE)
+        rows.append(
+            [
+                member.server_id,
+                address or None,
+                known.bolt_address or None,
+                _role(member, core),
+                *numbers,
+                known.note or "; ".join(notes),
+                known.incarnation or None,
+                known.version or None,
+            ]
+        )
+    for server_id, known in sorted(met.items()):
+        if membership.get(server_id) is None and known.alive:
+            rows.append(_outsider(server_id, known, membership.last_used_id))
+    return list(SERVER_COLUMNS), rows
+
+
+def _missing_connections(
+    server_id: int, up: Sequence[int], met: Mapping[int, PeerRecord]
+) -> list[str]:
+    """Describe the live followers that cannot reach each other to elect a new leader.
+
+    One that was just started speaks with the leader some tenths of a second before it does with
+    the others.
+    """
+
+    def reaches(one: int, other: int) -> bool:
+        said = met.get(one, PeerRecord()).connected
+        return said is None or said.get(other, 0) >= met.get(other, PeerRecord()).incarnation
+
+    if server_id not in up:
+        return []
+    return [
+        f"no connection to server {other}"
+        for other in up
+        if other != server_id and not (reaches(server_id, other) and reaches(other, server_id))
+    ]
+
+
+def _role(member: MemberEntry, core: RaftCore) -> str:
+    if member.role is not MemberRole.VOTER:
+        return member.role.name.lower()
+    if member.witness:
+        return "witness"
+    return "leader" if member.server_id == core.server_id else "follower"
+
+
+def _follower(
+    progress: ProgressStatus | None, last_index: int, silent_ms: int, now_ms: int
+) -> list[Any]:
+    """A follower's values in SHOW SERVERS: health, match index, lag, and silence in ms."""
+    if progress is None:
+        return ["unknown", None, None, None]
+    silence = max(0, now_ms - progress.heard_ms)
+    health = "up" if silence <= silent_ms else "down"
+    if health == "down" and not progress.match_index:
+        return [health, None, None, silence]  # it has not answered this leader yet
+    lag = max(0, last_index - progress.match_index)
+    return [health, progress.match_index, lag, silence]
+
+
+def _member_notes(
+    member: MemberEntry, progress: ProgressStatus | None, unhealthy: Mapping[int, str]
+) -> list[str]:
+    notes = [unhealthy[member.server_id]] if member.server_id in unhealthy else []
+    if member.replaces:
+        notes.append(f"replaces server {member.replaces}")
+    if progress is not None and progress.state is ProgressState.SNAPSHOT:
+        notes.append(f"is being sent a snapshot, {progress.snapshot_offset} bytes so far")
+    return notes
+
+
+def _outsider(server_id: int, known: PeerRecord, last_used_id: int) -> list[Any]:
+    if server_id <= last_used_id:
+        role, note = "removed", "was removed from the cluster, but still runs: stop it"
+    else:
+        role = "waiting"
+        note = f"runs and waits for ADD SERVER {server_id} AT '{known.place.address}'"
+    address, bolt = known.place.address or None, known.bolt_address or None
+    numbers = ["up", None, None, None]
+    process = [known.incarnation or None, known.version or None]
+    return [server_id, address, bolt, role, *numbers, known.note or note, *process]
+
+
+# --- Refusals -------------------------------------------------------------------------------------
+
+_NOTHING = " Nothing was changed."
+
+
+def refusal_text(
+    statement: ServerAction,
+    reason: RefusalReason | None,
+    core: RaftCore,
+    met: Mapping[int, PeerRecord],
+) -> tuple[str, str]:
+    """The status code and message for a refused statement about servers.
+
+    A ``reason`` of None means that the server to be added did not start in time.
+    """
+    code = codes.DATABASE_UNAVAILABLE if reason in _PASSING else codes.STATEMENT_ARGUMENT_ERROR
+    return code, _refusal(statement, reason, core, met) + _NOTHING
+
+
+_PASSING = (
+    RefusalReason.CHANGE_IN_PROGRESS,
+    RefusalReason.NOT_READY,
+    RefusalReason.TRANSFERRING,
+    RefusalReason.NOT_CAUGHT_UP,
+    RefusalReason.NO_MAJORITY,
+)
+
+
+def _refusal(
+    statement: ServerAction,
+    reason: RefusalReason | None,
+    core: RaftCore,
+    met: Mapping[int, PeerRecord],
+) -> str:
+    server_id = getattr(statement, "server_id", 0)
+    match reason:
+        case None:
+            return _not_running(statement, met)
+        case RefusalReason.CHANGE_IN_PROGRESS:
+            return (
+                "Another change of the membership is still in progress, and only one can be made "
+                "at a time. Try again. If this persists, check with SHOW SERVERS whether a "
+                "majority is up."
+            )
+        case RefusalReason.NOT_READY:
+            return "The leader has just been elected and has not committed anything yet. Try again."
+        case RefusalReason.TRANSFERRING:
+            return "The leadership is being transferred. Try again."
+        case RefusalReason.ID_USED:
+            return _id_used(server_id, core)
+        case RefusalReason.UNKNOWN_MEMBER:
+            return _unknown(statement, core)
+        case RefusalReason.LAST_VOTER:
+            return (
+                f"Server {server_id} is the only voting server. Add another one first, and wait "
+                "until it votes (SHOW SERVERS)."
+            )
+        case RefusalReason.TOO_MANY:
+            return (
+                "The cluster has the maximum number of servers. Remove one first, or use REPLACE "
+                "SERVER."
+            )
+        case RefusalReason.NOT_CAUGHT_UP:
+            return _behind(statement, server_id)
+        case RefusalReason.NO_MAJORITY:
+            return _no_majority(statement, server_id)
+        case RefusalReason.WITNESS:
+            return _witness(statement, server_id, core)
+        case _:
+            return _impossible(statement, server_id, core)
+
+
+def _not_running(statement: ServerAction, met: Mapping[int, PeerRecord]) -> str:
+    assert isinstance(statement, AddServer | ReplaceServer)
+    server_id, address = statement.server_id, statement.address
+    known = met.get(server_id)
+    was = "has ended again" if known is not None and known.place.directory else "did not come"
+    return (
+        f"Server {server_id} {was}: a server must run before it is added. Start it at {address} "
+        f"with memgraph_ha --server_id {server_id} --join, with entries for server 1 and for "
+        f"itself in its coordination file, and run this again."
+    )
+
+
+def _id_used(server_id: int, core: RaftCore) -> str:
+    membership = core.membership
+    free = membership.last_used_id + 1
+    if membership.get(server_id) is not None:
+        return (
+            f"Server {server_id} is already a member. Choose an id of at least {free} for "
+            "a new server."
+        )
+    return (
+        f"The id {server_id} cannot be used, because ids are never reused. Choose an id of at "
+        f"least {free}, and an empty data directory."
+    )
+
+
+def _unknown(statement: ServerAction, core: RaftCore) -> str:
+    server_id = statement.old_id if isinstance(statement, ReplaceServer) else 0
+    server_id = server_id or getattr(statement, "server_id", 0)
+    if core.membership.get(server_id) is not None:  # asked to lead
+        return f"Server {server_id} does not vote, so it cannot lead: PROMOTE SERVER {server_id}."
+    there = ", ".join(str(i) for i in core.membership.ids)
+    was = "is not" if server_id > core.membership.last_used_id else "is no longer"
+    return f"Server {server_id} {was} a member of the cluster; its members are {there}."
+
+
+def _behind(statement: ServerAction, server_id: int) -> str:
+    if not server_id:
+        return "No other voting server is up and has the whole log. SHOW SERVERS shows them."
+    what = "vote" if isinstance(statement, PromoteServer) else "lead"
+    return (
+        f"Server {server_id} is too far behind to {what}, or does not answer. Wait until SHOW "
+        "SERVERS shows it as up with little lag, and run this again."
+    )
+
+
+def _no_majority(statement: ServerAction, server_id: int) -> str:
+    return (
+        f"Without server {server_id}, too few of the other voting servers are up, and nothing "
+        "could be committed. Bring them back or add servers first (SHOW SERVERS shows them)."
+        if isinstance(statement, RemoveServer | DemoteServer)
+        else "Too few of the voting servers are up. Bring them back first (SHOW SERVERS)."
+    )
+
+
+def _witness(statement: ServerAction, server_id: int, core: RaftCore) -> str:
+    if isinstance(statement, DemoteServer):
+        return f"Server {server_id} is a witness, which only votes. Remove it, or replace it."
+    if not isinstance(statement, AddServer | ReplaceServer):
+        return f"Server {server_id} is a witness: it has no graph, so it cannot lead."
+    witness = core.membership.witnesses[0]
+    return (
+        f"Server {witness} is a witness already, and a second one would not help. To replace it, "
+        f"use REPLACE SERVER {witness} BY {server_id}."
+    )
+
+
+def _impossible(statement: ServerAction, server_id: int, core: RaftCore) -> str:
+    member = core.membership.get(server_id)
+    role = member.role.name.lower() if member is not None else "not a member"
+    return f"Server {server_id} is {role}, so {str(statement)!r} does not apply."

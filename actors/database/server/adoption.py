@@ -1,0 +1,99 @@
+"""Lets a server's databases use each new checkpoint, in the state machine's thread.
+
+After a checkpoint, the databases that it has written *adopt* their blocks: they read from the
+mapped files what they held in memory. So do the open ones whose blocks a merge may have moved.
+
+The small objects that describe a graph's chunks were made amid those of the writes, and each keeps
+some pages of the heap from being returned. So the last checkpoint after large work also *reopens*
+the graphs that are mostly new: they take their pieces from a root that was opened from the files.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import NamedTuple
+
+from rayft.actors.database.execution.database import Database, Databases
+from rayft.actors.database.server.worker import Task
+from rayft.actors.database.storage.block_directory import BlockDirectory
+from rayft.actors.database.storage.checkpoint_writer import Written
+from rayft.actors.database.storage.roots import ChangedRoots, Roots
+from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import adopt
+
+__all__ = ["Adoption"]
+
+# Adoption holds up writes. After this time, it lets them go first before the next database.
+STEP_SECONDS = 0.02
+
+
+class _Reopened(NamedTuple):
+    database: Database
+    written: Root
+    opened: Root
+
+
+class Adoption:
+    """Lets ``databases`` use the newest checkpoint in ``blocks``. ``submit`` queues a task."""
+
+    def __init__(
+        self,
+        databases: Databases,
+        blocks: BlockDirectory,
+        submit: Callable[[Task], None],
+        clock: Callable[[], float],
+    ) -> None:
+        self._databases = databases
+        self._blocks = blocks
+        self._submit = submit
+        self._clock = clock
+        self._to_reopen: list[Database] = []
+
+    def choose_reopened(self) -> None:
+        """Choose the graphs that the next checkpoint reopens. Call this between checkpoints."""
+        for database in self._databases.open:
+            if database.take_turn_to_reopen():
+                database.set_changed()
+                self._to_reopen.append(database)
+
+    def reopen(self, roots: Roots, written: Written) -> list[_Reopened]:
+        """Open the chosen graphs from a checkpoint, in the thread that has written it."""
+        assert isinstance(roots, ChangedRoots)
+        chosen, self._to_reopen, found = self._to_reopen, [], []
+        for database in chosen:
+            number = database.record.number
+            if isinstance(root := roots.changes.get(number), Root):
+                with suppress(CorruptionError):  # the store has reported it
+                    opened = written.graphs[number].open(unfilled_index)
+                    found.append(_Reopened(database, root, opened))
+        return found
+
+    def begin(self, roots: Roots, written: Written, reopened: list[_Reopened], done: Task) -> None:
+        """Have the databases adopt the checkpoint that was written of ``roots``; call ``done``."""
+        assert isinstance(roots, ChangedRoots)
+        self._databases.set_saved(roots, written.graphs)
+        for database, root, opened in reopened:
+            if database.is_open:
+                database.adopt_pieces(root, opened)
+        waiting = [
+            database
+            for database in self._databases.open
+            if database.record.number in roots.changes
+            or database.newest_file >= written.oldest_merged
+        ]
+        self._step(waiting, done)
+
+    def _step(self, waiting: list[Database], done: Task) -> None:
+        until, base = self._clock() + STEP_SECONDS, self._blocks.base
+        while waiting:
+            database = waiting.pop()
+            if database.is_open:
+                adopt(database.head, base)
+                database.newest_file = max(base.files, default=0)
+            if self._clock() > until:
+                self._submit(lambda: self._step(waiting, done))
+                return
+        done()

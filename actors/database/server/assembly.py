@@ -1,0 +1,619 @@
+"""Assembles one server from its parts, with all effects passed in.
+
+``Assembly`` opens a data directory and builds everything between the disk and the network: log,
+snapshots, core, state machine, queries, and the loop in their middle. It knows no Ray, starts no
+thread of its own and reads no clock: time, randomness, threads and the way to others are handed in
+as ``Surroundings`` and ``Links``. ``ServerActor`` hands in the real ones; the simulator hands in
+its own and so runs the very same code.
+"""
+
+from __future__ import annotations
+
+import queue
+import random
+import threading
+import uuid
+from collections.abc import Callable, Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any, NoReturn, Protocol
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.addresses import Place
+from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Diverged, Restart
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.engine_factory import NewEngine
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.readers.fleet import Fleet
+from rayft.actors.database.readers.link import NewReader
+from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, SendNote
+from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.server.administration_server import Administrator
+from rayft.actors.database.server.dispatch import Dispatcher
+from rayft.actors.database.server.event_loop import FromPeer, RaftServer
+from rayft.actors.database.server.preferred_leader import PreferredLeader
+from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
+from rayft.actors.database.server.repair.upkeep import Upkeep
+from rayft.actors.database.server.scrubber import Scrubber
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.server.stall_detector import StallDetector, WritePulse
+from rayft.actors.database.server.threads import LogThread, MachineThread, start_thread
+from rayft.actors.database.server.worker import NewWorker, Worker
+from rayft.actors.database.state_machine.committed_entries import unarchived_log
+from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
+from rayft.actors.database.state_machine.log_only import LogOnlyReplica
+from rayft.actors.database.state_machine.quarantine import QuarantinedMachine, open_case, resume
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.state_machine.witness import WitnessMachine, WitnessReplica
+from rayft.actors.database.storage.damage import DamageError, raise_damage
+from rayft.actors.database.storage.data_directory import Identity
+from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.neighbour_files import NeighbourFiles
+from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.actors.database.storage.wal import WriteAheadLog
+from rayft.actors.raft.config import CoreConfig, Randomness
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Applied
+from rayft.actors.raft.ready import Restored, Role, SnapshotMark
+from rayft.graph.engine import Engine
+from rayft.graph.values.temporal.values import date_time_of
+
+__all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
+
+
+class Directory(Protocol):
+    """The interface of an open data directory (``data_directory.DataDirectory``)."""
+
+    @property
+    def disk(self) -> Disk: ...
+
+    @property
+    def identity(self) -> Identity: ...
+
+    def join(self, cluster_id: str) -> None: ...
+
+    def remember_peer(self, server_id: int, directory: str) -> None: ...
+
+    def set_witness(self, witness: bool) -> None: ...
+
+
+class Links(Protocol):
+    """Sends to other servers and to gateways without blocking, as ``transport.Transport`` does."""
+
+    def send(self, peer: int, data: bytes) -> None: ...
+
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> None: ...
+
+    def connected(self) -> tuple[tuple[int, int], ...]:
+        """The (id, incarnation) of each server to which messages can be sent now."""
+
+    def announce(
+        self, server_id: int, incarnation: int, term: int, leader: int, role: int
+    ) -> None: ...
+
+
+@dataclass(frozen=True, kw_only=True)
+class Surroundings(Runtime):
+    """The effects that a server needs besides disk and network: clocks, threads, callbacks.
+
+    ``fail`` ends the process, and does not return where there is a process to end. The server loop
+    tells ``tell_readers`` which members may answer reads on their own, as the leader sees it, and
+    ``tell_unheard`` which do not answer the leader. ``removed`` is told that this server has
+    applied its own removal, and ``dismiss`` tells another server that it was removed.
+    """
+
+    fail: Callable[[BaseException], None]
+    randomness: Randomness = field(default_factory=random.Random)  # for election time-outs
+    new_cluster_id: Callable[[], str] = lambda: uuid.uuid4().hex
+    new_worker: NewWorker = Worker
+    spawn: Callable[[str, Callable[[], None]], None] = start_thread
+    tell_readers: Callable[[int, tuple[int, ...]], None] = lambda term, readers: None
+    tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
+    removed: Callable[[], None] = lambda: None
+    dismiss: Callable[[int], None] | None = None
+    pause: Callable[[float], None] = lambda _: None  # of the thread that writes snapshots
+    write_pulse: WritePulse | None = None  # None: no timer runs the loop, so it is never late
+    new_engine: NewEngine = Engine
+    core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
+    neighbours: NeighbourFiles | None = None  # saved graphs of vector indexes
+    new_reader: NewReader | None = None  # None: this server can have no reader actors
+    cores: int = 1  # that the servers of this machine may use together
+
+
+class Inbox:
+    """The server loop's queue of events. Messages of peers are dropped when it is full.
+
+    ``posted`` is called after each event, by the thread that has posted it.
+    """
+
+    def __init__(self) -> None:
+        self.posted: Callable[[], None] = lambda: None
+        self._queue: queue.SimpleQueue[Any] = queue.SimpleQueue()
+        self.is_empty: Callable[[], bool] = self._queue.empty
+        self._applied = 0  # written by the machine's thread alone
+        self._applied_reported = 0
+        self._came_bytes = self._taken_bytes = 0  # of messages; each has one thread that writes it
+
+    def post_applied(self, index: int) -> None:
+        """Report the state machine's applied index, without waking the server loop.
+
+        The loop takes it along with the next event, which a heartbeat brings soon.
+        """
+        self._applied = index
+
+    def post(self, event: Any) -> None:
+        self._queue.put(event)
+        self.posted()
+
+    def post_from_peer(self, event: FromPeer) -> None:
+        if (
+            self._queue.qsize() < limits.INBOX_MESSAGES_MAX
+            and self._came_bytes - self._taken_bytes < limits.INBOX_BYTES_MAX
+        ):
+            self._came_bytes += len(event.data)
+            self.post(event)
+
+    def take(self) -> list[Any]:
+        """Wait for an event, and return all that are queued."""
+        events = [self._queue.get()]
+        while not self._queue.empty():
+            events.append(self._queue.get())
+        for event in events:
+            if type(event) is FromPeer:
+                self._taken_bytes += len(event.data)
+        # Read after the queue, so that an event never arrives before the index that it depends on.
+        applied = self._applied
+        if applied != self._applied_reported:
+            self._applied_reported = applied
+            events.insert(0, Applied(applied))
+        return events
+
+
+class Assembly:
+    """The parts of one server. ``advance`` belongs to one thread, the server loop.
+
+    The assembly is also the state machine's ``Host``.
+
+    Raises:
+        DirectoryRefused, CorruptionError: the directory cannot be used; nothing was changed.
+    """
+
+    def __init__(
+        self,
+        settings: ServerSettings,
+        directory: Directory,
+        links: Links,
+        inbox: Inbox,
+        surroundings: Surroundings,
+        inform: Callable[[Request], Reply],
+    ) -> None:
+        self.settings = settings
+        self.server_id = settings.server_id
+        self.replication_timeout_s = settings.replication_timeout_ms / 1000
+        self.directory = directory
+        self._links = links
+        self.inbox = inbox
+        self._around = surroundings
+        self._leader_logged = -1  # the last that the log has
+        self._announced: Any = None
+        self._readers_announced: Any = None
+        self._unheard_announced: Any = None
+        self._unheard_due = False  # once for each sweep, since it takes some time to find out
+        self._reporting = threading.Lock()  # of damage, which two threads may find at once
+        unarchived = self._open()
+        self._build(inform)
+        self.server.unarchived = unarchived
+        self._watch_files()
+        write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
+        self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
+
+    @property
+    def now_ms(self) -> int:
+        return int(self._around.clock() * 1000)
+
+    # ----------------------------------------------------------------- building
+
+    def _open(self) -> RaftLog | None:
+        """Read the directory, and return the log before the snapshot that an archive lacks."""
+        disk = self.directory.disk
+        self.wal = WriteAheadLog(disk)
+        recovered = self.wal.open()
+        newest = self.settings.newest_format
+        self.snapshots = SnapshotStore(disk, clock=self._around.clock, newest_format=newest)
+        self.case = resume(disk, self.snapshots)
+        self.is_witness = self.directory.identity.witness
+        self.replica = WitnessReplica(newest) if self.is_witness else Replica(newest)
+        try:
+            mark, membership = self._load_state()
+            restored = Restored.from_disk(
+                recovered.hard_state, mark, recovered.entries, membership, recovered.committed
+            )
+            self.core = RaftCore(
+                self._core_config(), restored, self._around.randomness, self.now_ms
+            )
+        except ValueError as error:
+            raise DirectoryRefused(f"{self.settings.directory}: {error}. " + DAMAGED) from error
+        self.wal.follow(mark, recovered)
+        self.snapshots.remove_older(self.snapshots.newest() or "")
+        ends = [(entry.index, entry.term) for entry in recovered.entries[-1:]]
+        self._found_in_log = max([(mark.index, mark.term), *ends])
+        log.info(
+            "opened",
+            directory=self.settings.directory,
+            incarnation=self.directory.identity.incarnation,
+            snapshot=mark.index,
+            entries=len(restored.entries),
+            committed=self.core.commit_index,
+            torn_bytes=recovered.torn_bytes,
+        )
+        return unarchived_log(recovered.entries, self.replica.archived.index, mark)
+
+    def _load_state(self) -> tuple[SnapshotMark, Membership | None]:
+        """Load the newest snapshot, and return the mark and membership at which the log begins."""
+        name = self.snapshots.newest()
+        if self.case is None and name is not None:
+            try:
+                files = self._around.neighbours
+                saved, graphs = files.saved if files else None, self.replica.loads_graphs
+                meta, roots = self.snapshots.read(name, saved, graphs=graphs)
+                if meta.log_format >= formats.REPAIR:
+                    self.snapshots.blocks.damage.on_missing = raise_damage
+                self.replica.restore(meta, roots)
+                return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
+            except DamageError as error:  # in the upload of a restore
+                refusal = DirectoryRefused(f"{error.message}. {DAMAGED}")
+                self._enter_quarantine(self.snapshots.meta(name), refusal)
+            except DirectoryRefused as error:
+                self._enter_quarantine(self.snapshots.meta(name), error)
+        if self.case is None:
+            return SnapshotMark(0, 0), None
+        self.replica = LogOnlyReplica()
+        self.replica.applied_index = self.case.base_index
+        self.replica.applied_term = self.case.base_term
+        return SnapshotMark(self.case.base_index, self.case.base_term), self.case.membership()
+
+    def _enter_quarantine(self, meta: SnapshotMeta, error: DirectoryRefused) -> None:
+        """Put this server in quarantine, because the body of its newest snapshot is damaged.
+
+        The snapshot's head and the log are sound, so the server can vote and acknowledge while it
+        fetches the state from another one. Raises ``error`` if there is no other voter.
+        """
+        membership = meta.decoded_membership()
+        voters = membership.voters if membership else self.settings.voters
+        if not set(voters) - {self.settings.server_id}:
+            raise error
+        log.critical("the newest snapshot is damaged", reason=str(error))
+        disk = self.directory.disk
+        damage = f"the snapshot of log index {meta.index} is damaged"
+        open_case(disk, Divergence(meta.index, meta.index, damage), self._time())
+        self.case = resume(disk, self.snapshots)
+
+    def _watch_files(self) -> None:
+        """Set up the repair of the damage that is found from now on."""
+        blocks = self.snapshots.blocks
+        self.upkeep = Upkeep(
+            self.machine_thread,
+            self.snapshots,
+            self._around.spawn,
+            self._other_members,
+            lambda: [server for server, _ in self._links.connected()],
+        )
+        self.snapshots.on_damage = self._on_damage
+        blocks.damage.on_missing, blocks.damage.on_rot = self._on_missing, self._on_rot
+        self.replica.restore_parts.offer = blocks.offer
+
+    def _other_members(self) -> set[int]:
+        return {member.server_id for member in self.core.membership.members} - {self.server_id}
+
+    def _on_missing(self, name: bytes, what: str) -> NoReturn:
+        """Have a damaged block repaired, which any thread may have found."""
+        is_too_early = self.replica.format < formats.REPAIR and self._other_members()
+        if is_too_early or not self.machine.has_graph:
+            self._on_damage(what)
+        self.upkeep.repairer.on_missing(name, what)
+
+    def _on_rot(self, what: str) -> None:
+        """Restart, because memory may hold what was read of a block after it went bad."""
+        if self._other_members():
+            self._around.fail(Restart(f"{what}, and was in use"))
+
+    def _on_damage(self, what: str) -> NoReturn:
+        """Act on damage that no copy of a block repairs: go to quarantine, if that can help.
+
+        A server without another voter goes on, and fails the work that needs the file.
+        """
+        log.critical("a file of the newest snapshot is damaged", reason=what)
+        if set(self.core.membership.voters) - {self.server_id}:
+            index = self.core.log.snapshot.index
+            with self._reporting:
+                self.diverged(Divergence(index, index, what))
+            self._around.fail(Diverged(what))
+        self.upkeep.repairer.beyond_repair = what
+        raise DamageError(
+            f"The data directory of server {self.server_id} is damaged: {what}. No other server "
+            "has a copy. Restore a backup into a new cluster."
+        )
+
+    def _time(self) -> str:
+        """The time of day for a file's name: 20191231T235959Z."""
+        text = date_time_of(self._around.now()).iso_format()
+        return text[:19].replace("-", "").replace(":", "") + "Z"
+
+    def _core_config(self) -> CoreConfig:
+        settings = self.settings
+        fields: dict[str, Any] = {
+            "election_timeout_min_ms": settings.election_timeout_min_ms,
+            "election_timeout_max_ms": settings.election_timeout_max_ms,
+            "heartbeat_interval_ms": settings.heartbeat_interval_ms,
+            "inflight_messages_gathering": limits.APPENDS_IN_FLIGHT_MAX,
+            "uncommitted_bytes_max": limits.UNCOMMITTED_BYTES_MAX,
+            "commit_delay_ms": limits.COMMIT_DELAY_MS,
+            "read_lease_ms": settings.read_lease_ms,
+            "hurries_at_start": True,
+        }
+        fields.update(self._around.core)
+        fields["witness"] = self.is_witness
+        if self.case is not None:
+            fields["campaign"] = False
+        return CoreConfig(settings.server_id, settings.voters, **fields)
+
+    def _build(self, inform: Callable[[Request], Reply]) -> None:
+        settings, around, inbox = self.settings, self._around, self.inbox
+        identity = self.directory.identity
+        self.short_lane = around.new_worker("statements", around.fail, self._flush_replies)
+        self.executor = Executor(
+            around, self._links.reply, self.short_lane.submit, settings.queries, around.new_engine
+        )
+        self._share_machine()
+        watch = DigestWatch(
+            settings.server_id,
+            run=around.run_reads,
+            clock=around.clock,
+            entries=settings.digest_entries,
+            seconds=settings.digest_seconds,
+        )
+        self.machine = self._machine_class()(self.replica, self.executor, self, watch)
+        reading = self.machine.reading
+        reading.found_in_log, reading.found_committed = self._found_in_log, self.core.commit_index
+        reading.freshness.next_number = around.randomness.randint(1, 2**31)
+        self._begin_without_graph()
+        self.machine_thread = MachineThread(
+            self.machine,
+            self.snapshots,
+            inbox.post,
+            around.fail,
+            threshold=settings.log_size_snapshot_threshold,
+            snapshot_index=self.replica.applied_index,
+            new_worker=around.new_worker,
+            spawn=around.spawn,
+            clock=around.clock,
+            thread_time=around.thread_time,
+            pause=around.pause,
+            server_id=settings.server_id,
+            neighbours=around.neighbours,
+        )
+        self.reclaimer = Reclaimer(self.machine_thread, around.clock)
+        self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
+        self.log_thread = LogThread(
+            self.wal,
+            self.snapshots,
+            inbox.post,
+            self.machine_thread.install,
+            around.fail,
+            new_worker=around.new_worker,
+            may_note=lambda: self.replica.format >= formats.COMMITTED_RECORDS,
+        )
+        self._build_loop(identity)
+        has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
+        new_reader = around.new_reader if has_files else None
+        self.fleet = Fleet(self.machine, self.snapshots, new_reader, around.cores)
+        self.dispatcher = Dispatcher(self.machine, inform)
+
+    def _share_machine(self) -> int:
+        """Set the default memory limit, and return how many servers share the machine."""
+        servers = servers_on_host(self.core.membership, self.settings.address)
+        self.executor.memory.share_machine(servers)
+        return servers
+
+    def _flush_replies(self) -> float:
+        return self.executor.scheduler.flush()
+
+    def _begin_without_graph(self) -> None:
+        """Finish setting up the state machine of a witness, or of a server in quarantine."""
+        if self.case is not None and isinstance(self.machine, QuarantinedMachine):
+            self.machine.quarantine(self.case, self.directory.disk, self.snapshots)
+        elif isinstance(self.machine, WitnessMachine):
+            self.machine.witness(self.directory.disk, self.snapshots)
+
+    def _machine_class(self) -> type[StateMachine]:
+        if self.case is not None:
+            return QuarantinedMachine
+        return WitnessMachine if self.is_witness else StateMachine
+
+    def _build_loop(self, identity: Identity) -> None:
+        settings, inbox = self.settings, self.inbox
+        self.sender = Sender(
+            settings.server_id,
+            identity.incarnation,
+            identity.cluster_id,
+            identity.directory,
+            peers=identity.peers,
+            on_met=self.directory.remember_peer,
+            newest=settings.newest_format,
+        )
+        self.sender.format_in_force = self.replica.format
+        self.administrator = Administrator(
+            self.core,
+            lambda gateway, reply: self._links.reply(gateway, [reply]),
+            place=Place(settings.address, identity.directory),
+            incarnation=identity.incarnation,
+            silent_ms=settings.election_timeout_max_ms,
+            unhealthy=lambda: self.machine.unhealthy(),
+            has_users=lambda: len(self.replica.users) > 0,
+            send=lambda peer, note: inbox.post(SendNote(peer, note)),
+            log_format=lambda: self.sender.format_in_force,
+            preferred=PreferredLeader(
+                settings.preferred_leaders,
+                settings.election_timeout_max_ms,
+                busy=lambda: bool(self.executor.transactions.oldest_write_versions()),
+            ),
+        )
+        self.server = RaftServer(
+            self.core,
+            self.log_thread,
+            self.machine_thread,
+            self._links,
+            self.sender,
+            administrator=self.administrator,
+            dismiss=self._around.dismiss,
+            become=self._become,
+        )
+
+    # ----------------------------------------------------------------- state_machine.host.Host
+
+    def post(self, event: Any) -> None:
+        self.inbox.post(event)
+
+    def post_applied(self, index: int) -> None:
+        self.inbox.post_applied(index)
+
+    def submit(self, task: Task) -> None:
+        self.machine_thread.worker.submit(task)
+
+    def leased_index(self) -> int:
+        return self.core.leased_index(self.now_ms)
+
+    def voters(self) -> Collection[int]:
+        return self.core.membership.voters
+
+    def witnesses(self) -> Collection[int]:
+        return self.core.membership.witnesses
+
+    def member_formats(self) -> tuple[int, bool]:
+        return self.sender.common_format, self.sender.all_alike
+
+    def free_bytes(self) -> int:
+        return self.directory.disk.free_bytes()
+
+    def free_memory(self, done: Callable[[], None]) -> None:
+        self.reclaimer.free(done)
+
+    def erase(self, database: int | None, after: int, done: Callable[..., None]) -> None:
+        self.upkeep.erasure.request(database, after, done)
+
+    def new_id(self) -> str:
+        return self._around.new_cluster_id()
+
+    def cluster_changed(self, cluster_id: str, log_format: int) -> None:
+        if cluster_id:
+            self.directory.join(cluster_id)
+            self.sender.join(cluster_id)
+        self.sender.format_in_force = log_format
+        log.info("member of cluster", cluster_id=cluster_id, log_format=log_format)
+
+    def diverged(self, divergence: Divergence) -> None:
+        open_case(self.directory.disk, divergence, self._time())
+
+    def send_image(self, peer: int, wanted: ImageWanted) -> None:
+        self.log_thread.send_image(peer, wanted, self.machine_thread.save_now)
+
+    # ----------------------------------------------------------------- running
+
+    def start(self) -> None:
+        self.log_thread.start()
+        self.machine_thread.start()
+        self.short_lane.start()
+
+    def stop(self) -> None:
+        """Stop the threads after their queued tasks. What was acknowledged is durable already."""
+        self.fleet.stop()
+        self.short_lane.stop()
+        self.machine_thread.stop()
+        self.log_thread.stop()
+
+    def advance(self) -> int:
+        """Wait for events, process all that are queued, and return the next tick's deadline."""
+        events, now_ms, stalls = self.inbox.take(), self.now_ms, self._stalls
+        if stalls is not None:
+            stalls.begin_turn(events, now_ms)
+        if self.server.advance(events, now_ms):
+            own = self.core.membership.get(self.settings.server_id)
+            if own is not None and own.witness != self.is_witness:
+                self._switch(own.witness)
+            self._announce()
+        self.machine.reading.shed()  # heartbeats come far more often than sweeps
+        deadline_ms = self.server.deadline_ms
+        return deadline_ms if stalls is None else stalls.end_turn(deadline_ms)
+
+    def _become(self, witness: bool) -> None:
+        """Become a witness or a full server, as the leader asks before it adds this server."""
+        if self.core.membership.get(self.settings.server_id) is None and witness != self.is_witness:
+            self._switch(witness)
+
+    def _switch(self, witness: bool) -> None:
+        """Record in the directory whether this server is a witness, and restart it as such."""
+        self.directory.set_witness(witness)
+        kind = "a witness" if witness else "a server with a graph"
+        self._around.fail(Restart(f"it becomes {kind}"))
+
+    def announce_again(self) -> None:
+        """Have the leader announced after the next event even if unchanged, for a new gateway."""
+        self._announced = self._readers_announced = self._unheard_announced = None
+
+    def sweep(self) -> None:
+        """Do the periodic work: drop requests that waited too long, and report connections."""
+        self.fleet.sweep(self._share_machine())
+        self.machine.reading.shed()
+        self.reclaimer.sweep()
+        self.machine_thread.worker.submit(self._scrubber.sweep)
+        if self.case is None:
+            self.machine_thread.worker.submit(self.upkeep.sweep)
+        self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
+        self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
+        self._unheard_due = True
+        self._tell_connected()
+
+    def _tell_connected(self) -> None:
+        """Report to the leader which peers this server reaches, and its unapplied entries."""
+        leader = self.core.leader
+        if leader not in (0, self.settings.server_id):
+            unapplied = self.core.commit_index - self.core.applied_index
+            self.inbox.post(SendNote(leader, Connected(self._links.connected(), unapplied)))
+
+    def _announce(self) -> None:
+        core = self.core
+        news = (core.term, core.leader, int(core.role))
+        if news != self._announced:
+            self._announced = news
+            self._log_leader()
+            self._links.announce(self.settings.server_id, self.sender.incarnation, *news)
+            self._tell_connected()
+        if core.role is Role.LEADER:
+            readers = (core.term, self.administrator.readers)
+            if readers != self._readers_announced:
+                self._readers_announced = readers
+                self._around.tell_readers(*readers)
+            if self._unheard_due:
+                self._unheard_due, unheard = False, (core.term, self.administrator.unheard)
+                if unheard != self._unheard_announced:
+                    self._unheard_announced = unheard
+                    self._around.tell_unheard(*unheard)
+        elif core.removed:
+            self._around.removed()
+
+    def _log_leader(self) -> None:
+        """Log a change of leader as a follower sees it. The leader logs its own election."""
+        leader = self.core.leader
+        if leader == self._leader_logged:
+            return
+        self._leader_logged = leader
+        if not leader:
+            log.warning("no leader", term=self.core.term)
+        elif leader != self.settings.server_id:
+            log.info("new leader", leader=leader, term=self.core.term)

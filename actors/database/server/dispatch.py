@@ -1,0 +1,555 @@
+"""Where each request of a gateway goes. One thread at a time calls the dispatcher.
+
+::
+
+    Begin                      reading (a view), executor (its statement)
+    Begin, autocommit write    writer (executed on the head, answered when committed)
+    Run, Pull, Discard         executor
+    Commit                     writer, unless the transaction has written nothing
+
+A request that names a database is bound to it at once. If that fails, this server's directory may
+be out of date, so the request waits for the log, and is bound or refused then.
+
+Other requests wait for a view as Begin does, go to the state machine's queue of commands, or are
+answered here.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Any
+
+from msgspec import structs
+
+from rayft.actors.base import formats
+from rayft.actors.base.errors import OLDER, NotLeader
+from rayft.actors.database.databases.directory import (
+    SYSTEM,
+    DatabaseRecord,
+    encode_records,
+    not_found,
+)
+from rayft.actors.database.execution import running_transactions
+from rayft.actors.database.execution.backup import Backups
+from rayft.actors.database.execution.context import UNBOUND, OpenTransaction, RequestContext
+from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.past.space import limit_of, used_bytes
+from rayft.actors.database.past.states import State
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import ANY_STALENESS, Request, StateRequest
+from rayft.actors.database.server.administration_server import AdminRequest
+from rayft.actors.database.server.outcome_reply import outcome_reply
+from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
+from rayft.actors.database.state_machine.quarantine import QuarantinedMachine
+from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.state_machine.user_registry import identity, shown_users
+from rayft.actors.database.storage.backup_file import LogPlace
+from rayft.actors.raft.messages import PeerBusy
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.branches.sharing import own_bytes
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.store import Root
+from rayft.graph.transaction import ACCESS_MODE
+
+__all__ = ["Dispatcher"]
+
+_PACKER = Packer()
+_READ_ACCESS = (
+    "Writing in read access mode is not allowed. Use a session or transaction with write access."
+)
+_STATE_GONE = (
+    "The state of the graph that this read belongs to is no longer kept. It is kept for as long as "
+    "a query may run (--query_execution_timeout_sec), while the program that began the read runs. "
+    "Begin the read again."
+)
+
+
+class Dispatcher:
+    """Routes each request of a gateway to the part of the server that handles it.
+
+    ``inform`` answers RaftInfo, StorageInfo and Restart.
+    """
+
+    def __init__(self, machine: StateMachine, inform: Callable[[Request], Reply]) -> None:
+        self._machine = machine
+        self._executor = machine.executor
+        self._transactions = machine.executor.transactions
+        self._inform = inform
+        self._backups = Backups(machine.executor)
+        # What one message brings is passed on together.
+        self._reads: list[RequestContext] = []
+        self._writes: list[RequestContext] = []
+
+    def submit(self, gateway: int, batch: Sequence[Request]) -> None:
+        """Dispatch the requests of one message from a gateway, in their order."""
+        executor, system = self._executor, self._machine.replica.databases.system
+        now = executor.runtime.clock()
+        replies = []
+        for request in batch:
+            deadline = now + executor.settings.seconds(request.timeout_ms)
+            statement = getattr(request, "statement", None)
+            context = RequestContext(gateway, request, system, now, deadline, statement)
+            if (reply := self._dispatch(context)) is not None:
+                replies.append((context, reply))
+        reads, writes, self._reads, self._writes = self._reads, self._writes, [], []
+        if replies:
+            executor.reply_all(replies)
+        if writes:
+            self._machine.writer.submit(writes)
+        if reads:
+            self._machine.reading.submit(reads)
+
+    def _dispatch(self, context: RequestContext) -> Reply | None:
+        request: Any = context.request
+        kind = type(request)
+        try:
+            if kind in _IN_TRANSACTION:  # first, so that a refusal closes it, too
+                context.transaction = self._transactions.find(context.gateway, request.transaction)
+            self._executor.guard.check(request)
+            if kind in _IN_DATABASE:
+                self._bind(context)
+            return _HANDLERS[kind](self, context)
+        except NotLeader:
+            return context.reply(Status.NOT_LEADER, self._machine.replica.soft_state.term)
+        except Exception as error:
+            return failure(request, error)
+
+    def _bind(self, context: RequestContext) -> None:
+        try:
+            self._executor.bind(context)
+        except GraphError:
+            request = context.request
+            if isinstance(request, StateRequest) and request.staleness_ms_max != ANY_STALENESS:
+                request.staleness_ms_max = 0
+        if context.position and isinstance(request := context.request, _READS_A_GRAPH):
+            states = self._machine.commands.past_states
+            if not states.is_settled(context.database, context.position):
+                request.staleness_ms_max = 0  # a stale server could lack writes of that time
+
+    def _bind_loosely(self, context: RequestContext) -> None:
+        """Bind a request that is answered even without its database: it then has ``system``."""
+        with suppress(GraphError):
+            self._executor.bind(context)
+        context.bound_in = None
+
+    def _read(self, context: RequestContext, then: Callable[[RequestContext, View], Any]) -> None:
+        self._require_graph()
+        context.on_view = then
+        self._reads.append(context)
+
+    def _write(self, context: RequestContext) -> None:
+        self._require_graph()
+        self._writes.append(context)
+
+    def _require_graph(self) -> None:
+        if not self._machine.has_graph:
+            raise NotLeader("This server has no graph.")
+
+    # ----------------------------------------------------------------- transactions
+
+    def _begin(self, context: RequestContext) -> None:
+        self._transactions.open(context)
+        if context.bound_in == UNBOUND:
+            self._read(context, self._begin_late)
+        elif (then := self._way_of(context)) is not None:
+            self._read(context, then)
+        else:
+            self._write(context)
+
+    def _begin_late(self, context: RequestContext, view: View) -> None:
+        """Go on with a transaction whose database was found only in ``view``, in any thread."""
+        try:
+            then = self._way_of(context)
+        except Exception as error:
+            self._executor.fail(context, error)
+            return
+        if then is not None:
+            then(context, view)
+        else:
+            self._machine.writer.submit([context])
+
+    def _way_of(self, context: RequestContext) -> Callable[[RequestContext, View], Any] | None:
+        """How a transaction goes on once it has a view; None if it goes to the writer instead."""
+        request = context.request_as(requests.Begin)
+        if not (request.autocommit and self._prepare_writes(context)):
+            return self._begin_in_past if context.position else self._executor.begin
+        if request.read_only:
+            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
+        if context.prepared is None or not context.prepared.in_transactions:
+            return None
+        if request.idempotency_key:
+            raise GraphError(
+                "CALL { ... } IN TRANSACTIONS runs several transactions, so it cannot have a "
+                "rayft.transaction_id. Nothing was done; run it without one.",
+                code=codes.STATEMENT_ARGUMENT_ERROR,
+            )
+        return partial(BatchedRun, self._machine)
+
+    def _begin_in_past(self, context: RequestContext, view: View) -> None:
+        """Begin a transaction on the past state that its request names, in any thread."""
+
+        def begin(state: State) -> None:
+            assert context.transaction is not None, "it was opened"
+            context.transaction.present = view.root
+            # The index becomes the client's bookmark, which must not go back.
+            self._executor.begin(context, View(state.root, self._machine.replica.applied_index))
+
+        self._with_past(context, begin)
+
+    def _with_past(self, context: RequestContext, then: Callable[[State], None]) -> None:
+        """Have the state machine's thread call ``then`` with the state that a request names."""
+        assert context.position is not None, "it names one"
+        request = self._machine.commands.past_states.request
+        self._machine.host.submit(
+            partial(request, context, context.database, context.position, then)
+        )
+
+    def _prepare_writes(self, context: RequestContext) -> bool:
+        """Prepare a request's statement, and return whether it writes."""
+        prepared = self._executor.prepare(context)
+        return prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
+
+    def _resume(self, context: RequestContext, identity: int) -> OpenTransaction:
+        """Look up the open transaction that a request continues, or raise ``GraphError``."""
+        transaction = context.transaction
+        if transaction is None or transaction.view is None:
+            raise self._transactions.why_gone(context.gateway, identity)
+        transaction.check_not_aborted()
+        self._executor.guard.check_same_user(context.request, transaction.request)
+        transaction.running, context.database = context.request, transaction.database
+        return transaction
+
+    def _run(self, context: RequestContext) -> None:
+        self._resume(context, context.request_as(requests.Run).transaction)
+        self._executor.run(context)
+
+    def _commit(self, context: RequestContext) -> Reply | None:
+        transaction = self._resume(context, context.request_as(requests.Commit).transaction)
+        needed = tuple(transaction.rights)
+        self._executor.guard.check_rights(context.request, transaction.database.record, needed)
+        if transaction.view is not None and not transaction.needs_log():
+            return context.reply(Status.DONE, transaction.view.index)
+        self._write(context)
+        return None
+
+    def _release(self, context: RequestContext) -> None:
+        if context.transaction is not None:
+            self._transactions.close(context.transaction)
+
+    def _cancel(self, context: RequestContext) -> None:
+        self._transactions.close_clients(context.gateway, context.request.connection)
+
+    def _pull(self, context: RequestContext) -> None:
+        assert isinstance(context.request, (requests.Pull, requests.Discard))
+        cursor = self._transactions.cursor(context.gateway, context.request.cursor)
+        context.transaction, cursor.transaction.running = cursor.transaction, context.request
+        cursor.transaction.used_at, context.database = context.received, cursor.transaction.database
+        self._executor.pull(context, cursor)
+
+    def _read_part(self, context: RequestContext) -> None:
+        """Run a request's query in another transaction's view, possibly another gateway's."""
+        request = context.request_as(requests.ReadPart)
+        whole = self._transactions.find(request.gateway, request.transaction)
+        context.database = self._machine.replica.database if whole is None else whole.database
+        transaction = self._transactions.open(context)
+        self._executor.guard.check_access(request, context.database.record)
+        if self._prepare_writes(context):
+            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
+        if not 0 <= request.part < request.parts:
+            text = f"there is no part {request.part} of {request.parts}"
+            raise GraphError(text, code=codes.REQUEST_INVALID)
+        if (
+            whole is None
+            or whole.view is None
+            or whole.aborted
+            or whole.autocommit
+            or whole.may_write
+        ):
+            raise GraphError(_STATE_GONE, code=codes.TRANSACTION_TERMINATED)
+        whole.used_at, transaction.position = context.received, whole.position
+        self._executor.begin(context, whole.view)
+
+    def _outcome(self, context: RequestContext) -> None:
+        machine = self._machine
+
+        def answer() -> None:
+            self._bind_loosely(context)
+            machine.executor.reply(
+                context, outcome_reply(machine.executor, machine.replica, context)
+            )
+
+        self._read(context, lambda *_: machine.host.submit(answer))
+
+    def _show_transactions(self, context: RequestContext) -> Reply:
+        rows = running_transactions.transaction_rows(self._executor, context.request)
+        return _packed(context, rows)
+
+    def _query_statistics(self, context: RequestContext) -> Reply:
+        request, executor = context.request_as(requests.QueryStatistics), self._executor
+        if request.reset:
+            executor.query_log.reset()
+        may_see = partial(executor.guard.may, request, PrivilegeAction.SHOW_TRANSACTION)
+        return _packed(context, executor.query_log.totals(executor.databases, may_see))
+
+    def _terminate(self, context: RequestContext) -> None:
+        request = context.request_as(requests.Terminate)
+        found = running_transactions.terminate(self._executor, request, request.names)
+
+        def answer() -> None:
+            outcomes = {name: running_transactions.outcome(one) for name, one in found.items()}
+            self._executor.reply(context, _packed(context, outcomes))
+
+        self._machine.host.submit(answer)
+
+    # ----------------------------------------------------------------- other requests
+
+    def _backup(self, context: RequestContext) -> None:
+        replica = self._machine.replica
+
+        def begin() -> None:
+            place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
+            self._backups.begin(context, place, replica.format)
+
+        def begin_in_past(state: State) -> None:
+            place = LogPlace(state.last_index, replica.applied_term, replica.cluster_id)
+            self._backups.begin(context, place, replica.format, state.root)
+
+        def offer(context: RequestContext, view: View) -> None:
+            here = partial(self._machine.host.submit, begin)
+            if context.position:
+                self._with_past(context, begin_in_past)
+            elif (hand_over := self._executor.hand_over) is None:
+                here()
+            else:
+                hand_over(context, view.index, here)
+
+        self._transactions.open(context)
+        self._read(context, offer)
+
+    def _command(self, context: RequestContext) -> None:
+        self._require_graph()
+        machine = self._machine
+        queue = (
+            machine.archiving if type(context.request) is requests.BackupLog else machine.commands
+        )
+        machine.host.submit(partial(queue.submit, context))
+
+    def _find_database(self, context: RequestContext) -> None:
+        def answer(context: RequestContext, view: View) -> None:
+            record = context.database.record
+            if context.position:
+                record = structs.replace(record, name=context.position.in_database(record.name))
+            found = encode_records([record])
+            self._executor.reply(context, _packed(context, found, view.index))
+
+        self._read(context, answer)
+
+    def _show_databases(self, context: RequestContext) -> None:
+        def answer(context: RequestContext, view: View) -> None:
+            request, guard = context.request_as(requests.ShowDatabases), self._executor.guard
+            directory, home = self._executor.databases.directory, guard.home_database(request)
+            records: Iterable[DatabaseRecord] = (one for one in directory if not one.is_branch)
+            if request.names is not None:
+                named = (directory.named(name or home) for name in request.names)
+                records = dict.fromkeys(filter(None, named))
+            seen = [record for record in records if guard.may_see(request, record)]
+            found = {
+                "records": encode_records(seen),
+                "home": home,
+                "inherited": directory.inherited,
+            }
+            self._executor.reply(context, _packed(context, found, view.index))
+
+        self._read(context, answer)
+
+    def _show_branches(self, context: RequestContext) -> None:
+        def answer(index: int, context: RequestContext) -> Reply:
+            request, databases = context.request_as(requests.ShowBranches), self._executor.databases
+            records = (directory := databases.directory).branches
+            if request.parent:
+                if (parent := directory.named(request.parent)) is None:
+                    return failure(request, not_found(request.parent))
+                records = directory.branches_of(parent)
+            seen = [record for record in records if self._executor.guard.may_see(request, record)]
+            branches = [databases.get(record.number) for record in seen]
+            holders = Counter(index for one in branches for index in _own_indexes(one))
+            sizes = [
+                _own_bytes(one)
+                + sum(i.memory_bytes // (holders[i] or 1) for i in _own_indexes(one))
+                for one in branches
+            ]
+            name_of = self._executor.guard.users.name_of
+            shown = [structs.replace(record, owner=name_of(record.owner)) for record in seen]
+            return _packed(context, {"records": encode_records(shown), "bytes": sizes}, index)
+
+        long = self._executor.scheduler.long
+        self._read(context, lambda _, view: long(partial(answer, view.index), context))
+
+    def _show_past(self, context: RequestContext) -> None:
+        request, machine = context.request_as(requests.ShowPast), self._machine
+
+        def row(database: Database) -> list[Any]:
+            record, past, _ = window = machine.commands.past_states.window(database)
+            sizes = used_bytes(past), limit_of(record, past)
+            return [record.name, record.past_seconds, window.oldest_ms, *sizes]
+
+        def answer() -> None:
+            databases, guard = machine.replica.databases, self._executor.guard
+            try:
+                named = [databases.named(request.name)] if request.name else databases
+                kept = (one for one in named if databases.pasts.get(one.record.number))
+                rows = [row(one) for one in kept if guard.may_see(request, one.record)]
+            except GraphError as error:
+                self._executor.fail(context, error)
+                return
+            self._executor.reply(context, _packed(context, rows, machine.replica.applied_index))
+
+        self._read(context, lambda *_: machine.host.submit(answer))
+
+    def _show_language(self, context: RequestContext) -> Reply:
+        self._bind_loosely(context)
+        is_system = context.database.record is SYSTEM
+        database = self._machine.replica.database if is_system else context.database
+        return _packed(context, database.record.language)
+
+    def _storage_info(self, context: RequestContext) -> Reply:
+        self._bind_loosely(context)
+        context.request.database = context.database.name
+        return self._inform(context.request)
+
+    def _show_users(self, context: RequestContext) -> None:
+        def answer(context: RequestContext, view: View) -> None:
+            assert isinstance(context.request, (requests.ShowUsers, requests.ShowMyself))
+            directory = self._executor.databases.directory
+            users = shown_users(self._executor.guard, directory, context.request)
+            self._executor.reply(context, _packed(context, users, view.index))
+
+        self._read(context, answer)
+
+    def _identify(self, context: RequestContext) -> Reply | None:
+        """Answer a look-up of a user, at once if allowed, so that logins need no leader."""
+        machine, request = self._machine, context.request_as(requests.Identify)
+
+        def reply(current: bool) -> Reply:
+            users = self._executor.guard.users
+            return _packed(context, identity(users, request.name, current=current))
+
+        if request.read_only:
+            return reply(machine.has_graph and machine.reading.is_current())
+        self._read(context, lambda *_: self._executor.reply(context, reply(True)))
+        return None
+
+    def _administer(self, context: RequestContext) -> None:
+        request = context.request_as(requests.Administer)
+        self._machine.host.post(AdminRequest(context.gateway, request, context.deadline))
+
+    def _vouch(self, context: RequestContext) -> None:
+        request = context.request_as(requests.Vouch)
+        self._machine.host.post(PeerBusy(request.server, request.server_term, request.leader))
+
+    def _free_memory(self, context: RequestContext) -> None:
+        reply = _packed(context, True)
+        self._machine.host.free_memory(partial(self._executor.reply, context, reply))
+
+    def _erase(self, context: RequestContext) -> None:
+        request, machine = context.request_as(requests.EraseDeletedData), self._machine
+        if isinstance(machine, QuarantinedMachine):
+            raise NotLeader("This server is in quarantine.")
+        formats.require(formats.REPAIR, machine.replica.format, "An erasure")
+        number = None
+        if request.only and machine.has_graph:
+            named = machine.replica.databases.named(request.only)
+            number = (named.parent or named).record.number  # a branch has its parent's blocks
+
+        def answer(*result: Any) -> None:
+            self._executor.reply(context, _packed(context, list(result)))
+
+        machine.host.erase(number, request.after, answer)
+
+    def _unknown(self, context: RequestContext) -> None:
+        raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
+
+
+def _packed(context: RequestContext, value: Any, index: int = 0) -> Reply:
+    return context.reply(Status.DONE, index, _PACKER.pack(value))
+
+
+def _own_indexes(branch: Database | None) -> set[Index]:
+    """The indexes that a branch has in memory, and does not share with its parent."""
+    if branch is None or branch.parent is None:
+        return set()
+    return branch.held_indexes() - branch.parent.held_indexes()
+
+
+def _own_bytes(branch: Database | None) -> int:
+    """The bytes of the chunks that a branch shares with nobody. A closed one has none."""
+    if branch is None or branch.base is None or not branch.is_open:
+        return 0
+    # After a restart the base stays closed, and what is shared is shared with the parent.
+    other = branch.base if branch.base.is_open else branch.parent
+    shared = other.recent_root() if other is not None and other.is_open else Root.empty()
+    return own_bytes(shared, branch.recent_root())
+
+
+_IN_TRANSACTION = {requests.Run, requests.Commit, requests.Rollback, requests.Release}
+_READS_A_GRAPH = (requests.Begin, requests.Backup)
+_IN_DATABASE = {
+    requests.Begin,
+    requests.FindDatabase,
+    requests.Settle,
+    requests.Backup,
+    requests.Restore,
+    requests.ChangeLog,
+    requests.SetLanguage,
+}
+# A handler returns the reply, or None if the request is answered later or not at all.
+_HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | None]] = {
+    requests.Begin: Dispatcher._begin,
+    requests.Run: Dispatcher._run,
+    requests.Pull: Dispatcher._pull,
+    requests.Discard: Dispatcher._pull,
+    requests.Commit: Dispatcher._commit,
+    requests.Rollback: lambda _, context: context.reply(),
+    requests.Release: Dispatcher._release,
+    requests.Cancel: Dispatcher._cancel,
+    requests.Outcome: Dispatcher._outcome,
+    requests.Settle: Dispatcher._write,
+    requests.ReadPart: Dispatcher._read_part,
+    requests.ShowTransactions: Dispatcher._show_transactions,
+    requests.Terminate: Dispatcher._terminate,
+    requests.QueryStatistics: Dispatcher._query_statistics,
+    requests.RaftInfo: lambda self, context: self._inform(context.request),
+    requests.StorageInfo: Dispatcher._storage_info,
+    requests.Restart: lambda self, context: self._inform(context.request),
+    requests.FreeMemory: Dispatcher._free_memory,
+    requests.EraseDeletedData: Dispatcher._erase,
+    requests.Administer: Dispatcher._administer,
+    requests.Vouch: Dispatcher._vouch,
+    requests.Backup: Dispatcher._backup,
+    requests.BackupLog: Dispatcher._command,
+    requests.Restore: Dispatcher._command,
+    requests.ChangeLog: Dispatcher._write,
+    requests.Register: Dispatcher._command,
+    requests.SetLanguage: Dispatcher._command,
+    requests.ShowLanguage: Dispatcher._show_language,
+    requests.Identify: Dispatcher._identify,
+    requests.ShowUsers: Dispatcher._show_users,
+    requests.ShowMyself: Dispatcher._show_users,
+    requests.ChangeUsers: Dispatcher._command,
+    requests.ChangeOwnPassword: Dispatcher._command,
+    requests.FindDatabase: Dispatcher._find_database,
+    requests.ShowDatabases: Dispatcher._show_databases,
+    requests.ShowBranches: Dispatcher._show_branches,
+    requests.ShowPast: Dispatcher._show_past,
+    requests.ChangeDatabases: Dispatcher._command,
+    requests.Unknown: Dispatcher._unknown,
+}

@@ -1,0 +1,461 @@
+"""The server loop: one inbox in, a Raft core in the middle, effects out.
+
+Everything that happens to a server is an event in one inbox: messages of peers, ticks, proposals,
+reads, completions of the disk and of the state machine. ``advance`` takes a batch of events, steps
+the core, and hands what comes out to three ports: ``Log`` (the disk), ``Machine`` (the state
+machine) and ``Network``. It is synchronous and touches no thread, clock or socket, so a simulator
+can drive the very same code; in production the ports are threads and actor calls
+(``server_actor.py``).
+
+The contract of a Ready (``raft/ready.py``) is kept here and nowhere else: persisted things first go
+to the log, and what must wait for them is kept in ``_held`` until the log says that they are
+durable.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from typing import Protocol
+
+from rayft.actors.base import formats
+from rayft.actors.base.addresses import directories_of
+from rayft.actors.database.rpc import envelope
+from rayft.actors.database.rpc.peer_messages import (
+    Connected,
+    FreshnessAsked,
+    FreshnessTold,
+    KindWanted,
+    Note,
+    SendNote,
+    decode_note,
+    encode_note,
+    is_note,
+)
+from rayft.actors.database.server.administration_server import (
+    Administrator,
+    AdministratorEvent,
+    AdminRequest,
+    GatewayGone,
+    GatewayMet,
+    PeerMet,
+    PeerRefused,
+)
+from rayft.actors.database.state_machine.committed_entries import EntriesAsked, find_entries
+from rayft.actors.database.state_machine.events import FIRST_TOKEN, Proposal, ReadRequest
+from rayft.actors.raft import codec
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.messages import (
+    Applied,
+    Entry,
+    PeerBusy,
+    PeerDown,
+    PeerMessage,
+    PeerReset,
+    Persisted,
+    Propose,
+    ReadIndex,
+    SnapshotChunk,
+    SnapshotChunkRead,
+    SnapshotRefused,
+    SnapshotRestored,
+    SnapshotSaved,
+    SnapshotSkipped,
+    Stalled,
+    Tick,
+    Unreachable,
+)
+from rayft.actors.raft.ready import (
+    HardState,
+    Ready,
+    RefusalReason,
+    Role,
+    SnapshotMark,
+    SnapshotWanted,
+    SoftState,
+)
+
+__all__ = ["FromPeer", "Log", "Machine", "Network", "RaftServer"]
+
+# The least interval between two notices to a removed server that goes on sending.
+DISMISSAL_MS = 1_000
+# The bits of a term that a follower's request for the read index carries.
+TERM_MASK = 2**32 - 1
+
+
+@dataclass(slots=True)
+class FromPeer:
+    """The event that a message from another server has arrived, still encoded."""
+
+    data: bytes
+
+
+_OtherEvent = (
+    Tick
+    | SnapshotSaved
+    | SnapshotRestored
+    | SnapshotRefused
+    | SnapshotSkipped
+    | SnapshotChunkRead
+    | PeerReset
+    | PeerDown
+    | PeerBusy
+    | Stalled
+    | Unreachable
+    | SendNote
+    | EntriesAsked
+    | AdministratorEvent
+)
+Event = FromPeer | Persisted | Applied | Proposal | ReadRequest | _OtherEvent
+
+
+class Log(Protocol):
+    """The server loop's interface to the log on disk.
+
+    Completions come back as the events ``Persisted`` and ``SnapshotChunkRead``.
+    """
+
+    def write(
+        self,
+        sequence: int,
+        hard_state: HardState | None,
+        reset: SnapshotMark | None,
+        entries: Sequence[Entry],
+    ) -> None: ...
+
+    def receive_chunk(self, chunk: SnapshotChunk) -> None:
+        """Write a piece of the leader's snapshot; install it after the last one.
+
+        The whole snapshot must not be durable before everything that was written earlier is:
+        else a restart could find a snapshot of a later term than the server's own.
+        """
+
+    def read_chunk(self, wanted: SnapshotWanted) -> None: ...
+
+    def compact(self, keep_from: int) -> None: ...
+
+    def committed(self, index: int) -> None:
+        """Record that the log is committed up to ``index``. This need not be synced."""
+
+
+class Machine(Protocol):
+    """The server loop's interface to the state machine.
+
+    Completions come back as events such as ``Applied`` and ``SnapshotSaved``.
+    """
+
+    def apply(self, entries: Sequence[Entry]) -> None: ...
+
+    def role_changed(self, state: SoftState) -> None: ...
+
+    def proposal_refused(self, token: int, reason: RefusalReason) -> None: ...
+
+    def reads_ready(self, reads: Sequence[tuple[int, int]]) -> None: ...
+
+    def reads_failed(self, tokens: Sequence[int]) -> None: ...
+
+    def on_peer_note(self, peer: int, note: Note) -> None:
+        """Handle a message from another server that is not part of Raft."""
+
+
+class Network(Protocol):
+    """The server loop's interface for sending to other servers. Messages may be lost."""
+
+    def send(self, peer: int, data: bytes) -> None: ...
+
+
+class RaftServer:
+    """The Raft core, with the code that carries out its decisions.
+
+    ``advance`` is called by one thread.
+
+    Args:
+        administrator: executes statements about the cluster; without one there are none.
+        dismiss: tells a server that it is no member any more.
+        become: called when a leader asks this server, before adding it, to be a witness or not.
+    """
+
+    def __init__(
+        self,
+        core: RaftCore,
+        log: Log,
+        machine: Machine,
+        network: Network,
+        sender: envelope.Sender,
+        *,
+        administrator: Administrator | None = None,
+        dismiss: Callable[[int], None] | None = None,
+        become: Callable[[bool], None] = lambda witness: None,
+    ) -> None:
+        self.core = core
+        self.unarchived: RaftLog | None = None  # see ``committed_entries.unarchived_log``
+        self._become = become
+        self._log = log
+        self._machine = machine
+        self._network = network
+        self._sender = sender
+        self._held: deque[tuple[int, tuple[PeerMessage, ...]]] = deque()
+        self._writes_under_way = 0
+        self._refused_generation = -1
+        self.refused_peers: dict[int, str] = {}  # server id -> why its messages are not taken
+        self._administrator = administrator
+        # Followers that wait for this leader's read index: (peer, question) by token, which is
+        # below zero.
+        self._questions: dict[int, tuple[int, int]] = {}
+        self._last_question = 0
+        self._dismiss = dismiss
+        self._dismissed_ms: dict[int, int] = {}
+        self._now_ms = 0
+        self._news = False  # of this batch of events: see ``advance``
+        core.may_lease = False  # until a Tick has looked: a new leader may have had none
+        sender.set_members(directories_of(core.membership))
+        self._committed = core.membership
+        self._note_committed()
+
+    @property
+    def deadline_ms(self) -> int:
+        """The time at which the Raft core wants its next ``Tick``."""
+        return self.core.deadline_ms
+
+    def advance(self, events: Sequence[Event], now_ms: int) -> bool:
+        """Process a batch of events, and hand all resulting effects to the ports.
+
+        Returns False if the events only advanced writes and reads, so that the leader, the members
+        and their roles are unchanged.
+        """
+        core, administrator = self.core, self._administrator
+        core.advance_clock(now_ms)
+        self._now_ms = now_ms
+        self._news = False
+        for event in events:
+            self._take(event)
+        self._drain()
+        if administrator is not None and (self._news or administrator.follows_log):
+            self._news = True
+            administrator.turn(now_ms / 1000)
+            self._drain()
+        if self._committed is not core.log.membership:
+            self._note_committed()
+        return self._news
+
+    def was_removed(self, server_id: int) -> bool:
+        """Whether a committed entry has removed a server from the cluster.
+
+        May be asked by any thread.
+        """
+        membership = self._committed
+        return server_id <= membership.last_used_id and membership.get(server_id) is None
+
+    def _note_committed(self) -> None:
+        """Remember the newest membership that is known to be committed."""
+        self._committed = self.core.log.configuration_at(self.core.commit_index).membership
+
+    # ----------------------------------------------------------------- events
+
+    def _take(self, event: Event) -> None:
+        if isinstance(event, FromPeer):
+            self._from_peer(event.data)
+        elif isinstance(event, Persisted):
+            self._persisted(event)
+        elif isinstance(event, Applied):
+            self.core.step(event)
+        elif isinstance(event, Proposal):
+            self._propose(event)
+        elif isinstance(event, ReadRequest):
+            self.core.step(ReadIndex(event.token))
+        else:
+            self._news = True
+            self._take_other(event)
+
+    def _take_other(self, event: _OtherEvent) -> None:
+        if isinstance(event, SnapshotSaved):
+            self.core.step(event)
+            self._log.compact(event.keep_from)
+            if self.unarchived is not None and self.unarchived.last_index < event.keep_from:
+                self.unarchived = None
+        elif isinstance(event, SendNote):
+            self._send_note(event.peer, event.note)
+        elif isinstance(event, EntriesAsked):
+            event.answer(find_entries(self.core.log, event, self.unarchived))
+        elif isinstance(event, PeerMet):
+            place, peers = event.place, event.peers
+            self._sender.met(
+                event.server_id, event.incarnation, place.directory, peers, event.format
+            )
+            self.core.step(PeerReset(event.server_id))
+            self._administer(event)
+        elif isinstance(event, AdminRequest | PeerRefused | GatewayMet | GatewayGone):
+            self._administer(event)
+        else:
+            if isinstance(event, Tick):
+                self.core.may_lease = self._sender.common_format >= formats.READ_LEASES
+            self.core.step(event)
+            if isinstance(event, PeerDown):
+                self._administer(event)
+
+    def _administer(self, event: AdministratorEvent) -> None:
+        if self._administrator is not None:
+            self._administrator.take(event, self._now_ms / 1000)
+
+    def _dismiss_if_removed(self, dismiss: Callable[[int], None], sender: int) -> None:
+        """Tell a message's sender that it was removed, if it was and has not noticed."""
+        if self.core.membership.get(sender) is not None or not self.was_removed(sender):
+            return
+        if self._now_ms - self._dismissed_ms.get(sender, -DISMISSAL_MS) >= DISMISSAL_MS:
+            self._dismissed_ms[sender] = self._now_ms
+            dismiss(sender)
+
+    def _from_peer(self, data: bytes) -> None:
+        sender = self._sender.sender_of(data)
+        for encoded in self._sender.open(data, self.refused_peers):
+            if is_note(encoded):
+                self._on_peer_note(sender, encoded)
+                continue
+            try:
+                message = codec.decode(encoded)
+            except codec.CodecError:
+                self.core.dropped += 1
+                continue
+            self.core.step(message)
+        if sender not in self._committed.voters and self._dismiss is not None:
+            self._dismiss_if_removed(self._dismiss, sender)
+
+    def _on_peer_note(self, sender: int, data: bytes) -> None:
+        try:
+            note = decode_note(data)
+        except ValueError:
+            self.core.dropped += 1
+            return
+        if isinstance(note, FreshnessAsked):
+            self._asked(sender, note)
+        elif isinstance(note, KindWanted):
+            self._become(note.witness)
+        elif not isinstance(note, Connected):
+            self._machine.on_peer_note(sender, note)
+        elif self._administrator is not None:
+            self._administrator.connected(sender, note)
+
+    def _asked(self, peer: int, note: FreshnessAsked) -> None:
+        """Start a ReadIndex for a follower's question. Only a leader will answer it."""
+        self._last_question -= 1
+        self._questions[self._last_question] = peer, note.question
+        agrees = note.term == self.core.term & TERM_MASK
+        self.core.step(ReadIndex(self._last_question, witness=peer if agrees else 0))
+
+    def _send_note(self, peer: int, note: Note) -> None:
+        if isinstance(note, FreshnessAsked):  # the term is a promise of this very moment
+            note = replace(note, term=self.core.term & TERM_MASK)
+        self._network.send(peer, self._sender.seal([encode_note(note)], peer))
+
+    def _propose(self, proposal: Proposal) -> None:
+        if proposal.generation == self._refused_generation:
+            return  # the refusal that was told takes back everything behind it
+        if self.core.role is not Role.LEADER or self.core.term != proposal.term:
+            self._refused_generation = proposal.generation
+            self._machine.proposal_refused(proposal.token, RefusalReason.NOT_LEADER)
+            return
+        before = self.core.last_index
+        self.core.step(Propose(proposal.token, proposal.payloads, proposal.more_follows))
+        if self.core.last_index == before:  # refused; so must be all that was built on it
+            self._refused_generation = proposal.generation
+
+    def _persisted(self, event: Persisted) -> None:
+        self._writes_under_way -= 1
+        self.core.step(event)
+        self._release(event.sequence)
+
+    # ----------------------------------------------------------------- effects
+
+    def _drain(self) -> None:
+        while (ready := self.core.ready()) is not None:
+            self._carry_out(ready)
+
+    def _carry_out(self, ready: Ready) -> None:
+        if ready.soft_state is not None:
+            self._news = True
+            self._machine.role_changed(ready.soft_state)
+        if ready.membership is not None:
+            self._news = True
+            self._sender.set_members(directories_of(ready.membership))
+            if self._administrator is not None:
+                self._administrator.membership_changed(ready.membership)
+        if ready.sequence:
+            self._persist(ready)
+        if ready.committed:  # before others are told, because clients wait for it
+            self._log.committed(ready.committed[-1].index)
+            self._machine.apply(ready.committed)
+        if ready.messages:
+            self._send(ready.messages)
+        if ready.reads or ready.reads_failed:
+            self._route_reads(ready)
+        for refused in ready.refused:
+            if refused.token < FIRST_TOKEN:
+                self._machine.proposal_refused(refused.token, refused.reason)
+            elif self._administrator is not None:
+                self._administrator.refused(refused.token, refused.reason)
+        for proposed in ready.proposed:
+            if proposed.token >= FIRST_TOKEN and self._administrator is not None:
+                self._administrator.proposed(proposed.token, proposed.first_index, proposed.term)
+        for wanted in ready.snapshot_requests:
+            self._log.read_chunk(wanted)
+
+    def _route_reads(self, ready: Ready) -> None:
+        """Pass confirmed and failed reads to the machine, administrator or follower, by token."""
+        for read in ready.reads:
+            if read.token < 0:
+                peer, question = self._questions.pop(read.token)
+                self._send_note(peer, FreshnessTold(question, read.index))
+        for token in ready.reads_failed:
+            self._questions.pop(token, None)
+        reads = [read for read in ready.reads if 0 <= read.token < FIRST_TOKEN]
+        if reads:
+            self._machine.reads_ready(reads)
+        failed = [token for token in ready.reads_failed if 0 <= token < FIRST_TOKEN]
+        if failed:
+            self._machine.reads_failed(failed)
+        if self._administrator is None:
+            return
+        own = [read.token for read in ready.reads if read.token >= FIRST_TOKEN]
+        if own:
+            self._administrator.reads_ready(own)
+        own = [token for token in ready.reads_failed if token >= FIRST_TOKEN]
+        if own:
+            self._administrator.reads_failed(own)
+
+    def _persist(self, ready: Ready) -> None:
+        self._held.append((ready.sequence, ready.messages_after_persist))
+        if (
+            ready.hard_state is None
+            and ready.log_reset is None
+            and not ready.entries
+            and not ready.snapshot_chunks
+            and not self._writes_under_way
+        ):
+            self.core.step(Persisted(ready.sequence))
+            self._release(ready.sequence)
+            return
+        self._writes_under_way += 1
+        self._log.write(ready.sequence, ready.hard_state, ready.log_reset, ready.entries)
+        # After the term that they came in: see ``Log.receive_chunk``.
+        for chunk in ready.snapshot_chunks:
+            self._log.receive_chunk(chunk)
+
+    def _release(self, sequence: int) -> None:
+        """Send the messages that waited for the ``Ready`` batches up to
+        ``sequence`` to be durable.
+        """
+        messages: list[PeerMessage] = []
+        while self._held and self._held[0][0] <= sequence:
+            messages += self._held.popleft()[1]
+        if messages:
+            self._send(messages)
+
+    def _send(self, messages: Sequence[PeerMessage]) -> None:
+        """Send messages to peers, all for one peer in one envelope."""
+        by_peer: dict[int, list[bytes]] = {}
+        for message in messages:
+            by_peer.setdefault(message.receiver, []).append(codec.encode(message))
+        for peer, encoded in by_peer.items():
+            self._network.send(peer, self._sender.seal(encoded, peer))

@@ -1,0 +1,147 @@
+"""The replies about a server itself: SHOW RAFT INFO, SHOW STORAGE INFO, RESTART SERVER."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Any
+
+from rayft.actors.base.addresses import Place
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.standby_reports import active_reports, storage_items
+from rayft.actors.database.readers.fleet import Fleet
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.server.assembly import Assembly
+from rayft.actors.database.state_machine.log_only import LogOnlyReplica
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.statements.refused_writes import refusal_text
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.ready import Role
+from rayft.bolt.packer import Packer
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.growth import graph_bytes
+
+_PACKER = Packer()
+
+__all__ = ["raft_info", "restarting", "server_status", "storage_info"]
+
+# Each one becomes two series of metrics.
+LARGEST_DATABASES = 20
+
+
+def raft_info(request: Request, core: RaftCore, replica: Replica) -> Reply:
+    """The reply to SHOW RAFT INFO: the row (is_leader, term_id) as a PackStream list.
+
+    A server is the leader when it can serve as one: its own term's first entry is applied.
+    """
+    leads = core.role is Role.LEADER and replica.leading_term == core.term
+    return Reply(request.id, Status.DONE, body=_PACKER.pack([leads, core.term]))
+
+
+def server_status(assembly: Assembly, refused_by: Mapping[int, str]) -> dict[str, Any]:
+    """The status of a server for its supervisor and for the handle."""
+    status = assembly.core.status()
+    return {
+        "server_id": status.server_id,
+        "role": status.role.name,
+        "term": status.term,
+        "leader": status.leader,
+        "commit_index": status.commit_index,
+        "applied_index": status.applied_index,
+        "last_index": status.last_index,
+        "first_index": status.first_index,
+        "cluster_id": assembly.sender.cluster_id,
+        "incarnation": assembly.sender.incarnation,
+        "pid": os.getpid(),
+        "refused_peers": dict(assembly.server.refused_peers),
+        "refused_by": dict(refused_by),
+        "wanted": dict(assembly.administrator.wanted),
+        "members": [
+            (m.server_id, m.role.name, Place.of(m.address).address)
+            for m in status.membership.members
+        ],
+        "dropped": status.dropped,
+        "health": assembly.machine.health or "ok",
+    }
+
+
+def restarting(request: Request, server_id: int) -> Reply:
+    """The reply to RESTART SERVER, in the form of the replies to ``requests.Administer``."""
+    text = f"server {server_id} is restarting; SHOW SERVERS shows when it is back"
+    return Reply(request.id, Status.DONE, body=_PACKER.pack([["result"], [[text]]]))
+
+
+def _about_all_databases(request: Request, machine: StateMachine) -> list[tuple[str, Any]]:
+    """How many databases there are, and the sizes of the largest that the user may count in.
+
+    No graph is opened for this, so one that was not used since the server started is not listed.
+    """
+    databases, guard = machine.replica.databases, machine.executor.guard
+    listed = (one for one in list(databases.open) if one.record.number >= 0)
+    roots = ((one.recent_root(), one.record) for one in listed)
+    sizes = [(root.node_count, root.relationship_count, record) for root, record in roots]
+    largest: list[list[Any]] = []
+    for nodes, relationships, record in sorted(sizes, key=lambda size: -size[0] - size[1]):
+        if len(largest) == LARGEST_DATABASES:
+            break
+        with suppress(GraphError):
+            guard.check_access(request, record)
+            largest.append([record.name, nodes, relationships])
+    records = [record for record in databases.directory if record.parent is None]
+    return [
+        ("database_count", len(records)),
+        ("stopped_database_count", sum(not record.online for record in records)),
+        ("largest_databases", largest),
+    ]
+
+
+def storage_info(
+    request: Request, machine: StateMachine, directory: DataDirectory, fleet: Fleet
+) -> Reply:
+    """The reply to SHOW STORAGE INFO: rows of (server id, item, value) as PackStream.
+
+    ``health``, ``refused_writes`` and its ``refusal`` in words have rows if they are not empty. A
+    server without a graph has no counts to show. The counts are those of the request's database;
+    ``system`` tells about all.
+    """
+    replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
+    items: list[tuple[str, Any]] = []
+    if not isinstance(replica, LogOnlyReplica):
+        try:
+            root = replica.databases.named(request.database).recent_root()
+        except DamageError:  # ``health`` says so
+            root = Root.empty()
+        nodes, relationships = root.node_count, root.relationship_count
+        items = [
+            ("vertex_count", nodes),
+            ("edge_count", relationships),
+            ("average_degree", 2 * relationships / nodes if nodes else 0.0),
+            ("database_memory", graph_bytes(root)),
+        ]
+        reports = active_reports(replica.standby, replica.databases.directory)
+        items += storage_items(reports, machine.executor.runtime.time_of_day())
+        if request.database == SYSTEM_DATABASE:
+            items += _about_all_databases(request, machine)
+    items += [
+        ("memory_usage", pool.resident_bytes()),
+        ("disk_usage", directory.bytes_on_disk()),
+        ("memory_limit", pool.limit_bytes),
+        ("data_memory", pool.measured.data_bytes),
+        ("query_memory", pool.lent_bytes()),
+        ("transactions_stopped_for_memory", pool.stopped),
+        ("long_queries", scheduler.long_running),
+        ("waiting_queries", scheduler.waiting),
+        ("waiting_writes", machine.writer.waiting_count),
+        *fleet.storage_items(),
+    ]
+    refused = machine.room.refused_writes()
+    texts = {"refused_writes": refused, "refusal": refusal_text(refused), "health": machine.health}
+    items += [(item, text) for item, text in texts.items() if text]
+    rows = [[machine.host.server_id, item, value] for item, value in items]
+    return Reply(request.id, Status.DONE, body=_PACKER.pack(rows))

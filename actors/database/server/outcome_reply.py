@@ -1,0 +1,49 @@
+"""The answer to a gateway that asks whether a write was committed (``requests.Outcome``).
+
+Its leader was lost before it had answered. The question came through a linearizable read, so what
+is not in the replicated table by now was never committed, and never will be.
+"""
+
+from __future__ import annotations
+
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.execution.results import reply_without_rows
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Outcome
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["outcome_reply"]
+
+
+def outcome_reply(executor: Executor, replica: Replica, context: RequestContext) -> Reply:
+    """Reply to a gateway whether its write was committed. Call in the state machine's thread."""
+    request = context.request_as(Outcome)
+    index = replica.outcomes.find(context.gateway, request.write)
+    if index is None or index is False:
+        return context.reply(Status.ABSENT if index is None else Status.FORGOTTEN)
+    if request.statement is None:
+        return context.reply(Status.DONE, index)
+    try:
+        # No right is checked: the write is done, and its database may be gone by now.
+        prepared = context.prepared = context.database.engine.prepare(request.statement.query)
+        if prepared.in_transactions:
+            batches = replica.outcomes.batches(context.gateway, request.write)
+            raise GraphError(
+                "The server that ran the statement was lost before the statement ended. Before you "
+                "run it again, make sure that it repeats nothing. "
+                f"(Transactions committed: {batches})",
+                code=codes.COMMIT_OUTCOME_UNKNOWN,
+            )
+        if prepared.fields:
+            raise GraphError(
+                "The write was committed, but the server that had its result is gone. Do not "
+                "run it again; read what you need.",
+                code="Neo.DatabaseError.Transaction.TransactionCommitFailed",
+            )
+    except Exception as error:
+        return failure(request, error)
+    return reply_without_rows(context, index)

@@ -1,0 +1,105 @@
+"""Which server should lead, where the operator has said so (``--preferred_leader 2,1``).
+
+The leader looks once a second whether a server that the list names before it could lead as well: a
+voter that answers, has the log, has applied it, and has been so for ``WELL_SECONDS``. Then it
+transfers the leadership, if possible while no client has a transaction open that would be lost.
+
+Each server knows the list from its own command line. If two of them disagree, or the preferred one
+does not keep the leadership, each attempt waits twice as long as the one before.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from rayft.actors.database.server.administration_table import PeerRecord
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.election import UNAPPLIED_MAX
+from rayft.actors.raft.ready import ProgressState
+
+__all__ = ["PreferredLeader"]
+
+LOOK_SECONDS = 1.0
+WELL_SECONDS = 30.0
+# So long the leader waits, in addition, for a moment without open transactions.
+QUIET_SECONDS = 60.0
+WAIT_SECONDS_MAX = 3_600.0
+# An attempt so long ago does not count any more.
+FORGET_SECONDS = 6 * 3_600.0
+
+
+class PreferredLeader:
+    """Decides to which server the leadership is handed. Belongs to the server loop.
+
+    Args:
+        order: server ids, the most preferred first; empty: there is no preference.
+        silent_ms: after so long without an answer a server is down.
+        busy: whether clients of this server have transactions open that write.
+    """
+
+    def __init__(self, order: tuple[int, ...], silent_ms: int, busy: Callable[[], bool]) -> None:
+        self._order = order
+        self._silent_ms = silent_ms
+        self._busy = busy
+        self._look_at = 0.0
+        self._well_since: dict[int, float] = {}
+        self._attempts = 0
+        self._tried_at = 0.0
+
+    def successor(
+        self,
+        core: RaftCore,
+        met: Mapping[int, PeerRecord],
+        unhealthy: Callable[[], Mapping[int, str]],
+        now: float,
+    ) -> int:
+        """The server to which the leader should transfer the leadership now; 0 for none."""
+        if not self._order or now < self._look_at:
+            return 0
+        self._look_at = now + LOOK_SECONDS
+        own = core.server_id
+        before = self._order[: self._order.index(own)] if own in self._order else self._order
+        well = (
+            _able_to_lead(core, met, unhealthy(), self._silent_ms, int(now * 1000))
+            if before
+            else set()
+        )
+        self._well_since = {s: self._well_since.get(s, now) for s in before if s in well}
+        if now - self._tried_at > FORGET_SECONDS:
+            self._attempts = 0
+        wait = min(WELL_SECONDS * 2**self._attempts, WAIT_SECONDS_MAX)
+        for server, since in self._well_since.items():
+            if now - since < wait or (self._busy() and now - since < wait + QUIET_SECONDS):
+                continue
+            self._well_since.clear()
+            self._attempts, self._tried_at = min(self._attempts + 1, 16), now
+            return server
+        return 0
+
+    def forget(self) -> None:
+        """Forget how long the followers have been healthy, because this server does not lead."""
+        self._well_since.clear()
+
+
+def _able_to_lead(
+    core: RaftCore,
+    met: Mapping[int, PeerRecord],
+    unhealthy: Mapping[int, str],
+    silent_ms: int,
+    now_ms: int,
+) -> set[int]:
+    """The ids of the followers that are healthy and current enough to lead at once."""
+    status = core.status()
+    return {
+        seen.peer
+        for seen in status.progress
+        if seen.peer in core.membership.voters
+        and seen.peer not in core.membership.witnesses
+        and seen.state is ProgressState.REPLICATE
+        and now_ms - seen.heard_ms <= silent_ms
+        and status.last_index - seen.match_index <= UNAPPLIED_MAX
+        and seen.peer not in unhealthy
+        and seen.peer in met
+        and met[seen.peer].alive
+        and met[seen.peer].unapplied <= UNAPPLIED_MAX
+    }

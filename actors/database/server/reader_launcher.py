@@ -1,0 +1,128 @@
+"""Starts a server's readers as Ray actors on its own node, and carries their messages.
+
+A reader connects to the server's channels (``rpc/channels.py``), and ends when that connection
+does. So neither its messages nor its end need Ray's head, which may be away.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import sys
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import ray
+from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+from rayft.actors.base.formats import installed_version
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.rpc.channels import Channels, receive_frames
+from rayft.actors.database.rpc.connection import Connection
+from rayft.actors.database.rpc.frames import Frame, FrameKind, encode_frame
+from rayft.actors.database.server.reader_actor import ReaderActor
+
+__all__ = ["ReaderLauncher"]
+
+
+class _Process:
+    """One reader actor. It is a ``ReaderProcess``."""
+
+    def __init__(self, receive: Callable[[bytes], None], ended: Callable[[], None]) -> None:
+        self.receive = receive
+        self.ended = ended
+        self.connection: Connection | None = None
+        self.pid = 0  # while the connection shows that the process lives
+        self.stopped = threading.Event()
+
+    def send(self, data: bytes) -> None:
+        connection = self.connection
+        if connection and not connection.send(encode_frame(FrameKind.READER, 0, 0, data)):
+            connection.close()  # the reader leaves too much unread
+
+    def stop(self) -> None:
+        self.stopped.set()
+        if pid := self.pid:  # it may be stalled, and not notice the end of its connection
+            with suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        if self.connection is not None:
+            self.connection.close()
+
+
+class ReaderLauncher:
+    """Starts the readers of one server. It is a ``NewReader``, for one thread at a time."""
+
+    def __init__(
+        self, server_id: int, directory: Path, settings: QuerySettings, channels: Channels
+    ) -> None:
+        self._arguments = server_id, str(directory), settings
+        self._channels = channels
+        self._numbers = count(1)
+        self._processes: dict[int, _Process] = {}
+        self._slots: set[int] = set()  # in use; each has a log file of its own
+        channels.serve_reader = self._serve
+
+    def __call__(self, receive: Callable[[bytes], None], ended: Callable[[], None]) -> _Process:
+        number, process = next(self._numbers), _Process(receive, ended)
+        slot = next(slot for slot in count(1) if slot not in self._slots)
+        self._processes[number] = process
+        self._slots.add(slot)
+        arguments = number, slot, process
+        try:
+            threading.Thread(target=self._keep, args=arguments, name="actor", daemon=True).start()
+        except RuntimeError:  # the system allows no more; the fleet gives up on a silent reader
+            self._forget(number, slot)
+        return process
+
+    def _keep(self, number: int, slot: int, process: _Process) -> None:
+        """Create the actor, and hold its handle until it is stopped: Ray ends it after that."""
+        try:
+            node = ray.get_runtime_context().get_node_id()
+            actor: Any = ray.remote(ReaderActor)
+            handle = actor.options(
+                num_cpus=0,
+                max_restarts=0,
+                enable_task_events=False,
+                scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False),
+            ).remote()
+            channel = self._channels.endpoints, self._channels.secret, number
+            call = handle.start.remote(
+                installed_version(), sys.path, slot, channel, *self._arguments
+            )
+            while not process.stopped.is_set():
+                if ray.wait([call], timeout=1.0)[0]:
+                    ray.get(call)
+                    process.stopped.wait()
+        except Exception as error:
+            if not process.stopped.is_set():
+                log.error("a reader cannot be started", error=str(error))
+                process.ended()
+        finally:
+            self._forget(number, slot)
+
+    def _forget(self, number: int, slot: int) -> None:
+        del self._processes[number]
+        self._slots.remove(slot)
+
+    def _serve(self, number: int, connection: Connection) -> None:
+        """Pass on a reader's messages until it ends. Each frame's number is its process id."""
+        process = self._processes.get(number)
+        if process is None or process.stopped.is_set():
+            connection.release()
+            return
+        process.connection = connection
+
+        def take(frame: Frame) -> None:
+            process.pid = frame.number
+            process.receive(frame.message)
+
+        def ended() -> None:
+            process.pid = 0
+            process.ended()
+
+        receive_frames(connection, take, ended)

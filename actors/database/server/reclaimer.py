@@ -1,0 +1,292 @@
+"""How a server gets its memory back: by itself from time to time, and at once on FREE MEMORY.
+
+A graph holds in memory what was written since the last checkpoint, so one is taken when that has
+used up a part of the room that was left.
+
+Three things hold memory that no data needs. The graph has garbage, which the state machine's thread
+compacts (``graph/storage/writes/compaction.py``). The log since the last snapshot is in memory, so
+a snapshot is taken when the log is large for the limit, or when large writes have ended. What is
+freed by either stays with the process until the pool returns it (``execution/memory_pool.py``).
+
+A compacted column is in memory until the next checkpoint, and the log is cut only by one. So large
+work is followed by a *last checkpoint*. Two checkpoints cannot have one log index, so where nobody
+writes any more, the leader is asked for an empty entry.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from math import inf
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.addresses import Place
+from rayft.actors.base.config import host_key, is_loopback
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.memory_pool import LARGE_WRITES_PART
+from rayft.actors.database.server.threads import MachineThread
+from rayft.actors.database.storage.checkpoint import StoredGraph
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.raft.membership import Membership
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.cells.stored_values import DECODED
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.writes.compaction import compact, takes_long
+from rayft.graph.storage.writes.growth import data_bytes
+
+__all__ = ["Reclaimer", "servers_on_host"]
+
+# The log since the last snapshot may take one part in so many of the limit.
+_LOG_PARTS = 16
+# So may the strings and lists that were decoded from mapped files, and are kept for the next read.
+_DECODED_PARTS = 16
+# The same for flat copies of adjacency lists, and for parts converted from an older format.
+_COPIES_PARTS = 8
+# What stays of the log beside large writes: one part in so many of the data, or this.
+_CALM_LOG_PARTS = 8
+_CALM_LOG_BYTES_MIN = 16 * 2**20
+# Writes have calmed down when so many seconds have brought less than this. So much stays then.
+_CALM_SECONDS = 5.0
+_CALM_BYTES = 4 * 2**20
+# A last checkpoint waits so long for its entry, which a server without a leader never gets.
+_ENTRY_SECONDS_MAX = 5.0
+# A checkpoint is taken when data has grown by one part in so many of its room, and by this.
+_ROOM_PARTS = 4
+_GROWN_BYTES_MIN = 2 * 2**20
+# Above this part of the limit, checkpoints do not wait for writes to end, and do not pause.
+_SHORT_PART = 0.6
+# Nor do they when so many databases wait for one. Those cannot be closed, and the garbage collector
+# stops the server for as long as it takes to visit all open ones.
+_UNSAVED_DATABASES_MAX = 2_048
+# Compaction holds up writes. It begins no further piece after this time.
+_COMPACTION_SECONDS = 0.05
+# A large column is compacted on a fork. If it was written meanwhile, that was in vain, and is not
+# tried again for so long.
+_FORK_AGAIN_SECONDS = 10.0
+
+
+def servers_on_host(membership: Membership, address: str) -> int:
+    """How many servers with a graph share the machine of the server at ``address``."""
+
+    def machine(address: str) -> str:
+        host = address.rpartition(":")[0].strip("[]")
+        return "127.0.0.1" if is_loopback(host) else host_key(host)
+
+    others = [
+        Place.of(member.address).address for member in membership.members if not member.witness
+    ]
+    return max(1, sum(machine(other) == machine(address) for other in others if other))
+
+
+class Reclaimer:
+    """Gives a server's unused memory back: by compaction, snapshots and trimming the heap.
+
+    One thread calls ``sweep``; any thread may call ``free``.
+    """
+
+    def __init__(self, thread: MachineThread, clock: Callable[[], float]) -> None:
+        self._thread = thread
+        self._machine = thread.machine
+        self._pool = thread.machine.executor.memory
+        self._clock = clock
+        self._busy_at, self._busy_bytes = clock(), 0  # when the log last grew much, and to what
+        self._least = -1, 0  # the count of snapshots, and the least data since the last one
+        self._last_due = inf  # when large work will have ended for long enough
+        self._last_index = 0  # that the last checkpoint waits for; 0 if none is wanted
+        self._last_deadline = inf
+        self._current: set[Database] = set()  # open ones that need no conversion any more
+        self._compacting = False
+        self._fork_from = clock()  # when a column may be compacted on a fork
+        self._asking: deque[Callable[[], None]] = deque()  # FREE MEMORY, not yet begun
+        self._freeing: list[Callable[[], None]] = []
+        self._freed = False  # all that FREE MEMORY can free has been let go of
+        self._limit_cache()
+
+    def _limit_cache(self) -> None:
+        """Set the limits of the caches, which give way when memory is short."""
+        limit, data = self._pool.limit_bytes, self._pool.measured.data_bytes
+        for cache, parts in ((COPIES, _COPIES_PARTS), (DECODED, _DECODED_PARTS)):
+            cached, most = cache.size_bytes, limit // parts
+            room = int(_SHORT_PART * limit) - data + cached
+            cache.bytes_max = min(max(room, most // parts), most)
+            if cached > cache.bytes_max + most // parts:
+                cache.clear()
+                self._pool.freed()
+
+    def free(self, done: Callable[[], None]) -> None:
+        """Free all memory that can be freed, then call ``done``. Callers share the work."""
+        self._asking.append(done)
+
+    def sweep(self) -> None:
+        """Measure the server's memory, and start the compaction or snapshot that is due."""
+        if self._freeing and not (self._compacting or self._last_index or self._thread.saving):
+            self._finish_freeing()
+        self._limit_cache()
+        self._pool.sweep(self._machine.replica.applied_index)
+        if self._last_index:
+            self._thread.worker.submit(self._take_last_checkpoint)
+        if self._compacting or self._freeing:
+            return
+        self._freeing = [self._asking.popleft() for _ in range(len(self._asking))]
+        self._compacting = True
+        self._thread.worker.submit(partial(self._compact, thorough=bool(self._freeing)))
+
+    def _finish_freeing(self) -> None:
+        if not self._freed:  # the server loop cuts the log meanwhile
+            self._freed = self._compacting = True
+            self._thread.worker.submit(self._close_branches)
+            return
+        DECODED.clear()
+        COPIES.clear()
+        self._pool.release()
+        answers, self._freeing, self._freed = self._freeing, [], False
+        for done in answers:
+            done()
+
+    def _close_branches(self) -> None:
+        self._machine.close_idle(self._clock(), all_branches=True)
+        self._compacting = False
+
+    def _compact(self, *, thorough: bool) -> None:
+        """Compact written graphs in turn, for a limited time. In the state machine's thread."""
+        if not self._machine.has_graph:
+            self._compacting = False
+            return
+        databases, until = self._machine.replica.databases, self._clock() + _COMPACTION_SECONDS
+        waiting, long_writes = databases.uncompacted, self._machine.writer.long_writes
+
+        def goes_on() -> bool:
+            return thorough or self._clock() < until
+
+        for database in list(databases.open if thorough else waiting):
+            if not goes_on():
+                break
+            waiting.pop(database, None)
+            if not database.is_open or not database.gains_by_compacting(database.head):
+                continue
+            if not self._fits_on_disk(database):
+                waiting[database] = None
+                continue
+            # What its branches still read is no garbage, and a compacted column would be a copy.
+            is_thorough = thorough and not databases.directory.branches_of(database.record)
+            if long_writes.of(database) and not (thorough or self._pool.refusing):
+                # Their new values would count as garbage here. They compact their own forks.
+                waiting[database] = None
+                continue
+            is_large = takes_long(database.head)
+            if is_large and self._clock() >= self._fork_from:
+                task = partial(
+                    self._compact_fork, database, database.head.fork(), is_thorough, thorough
+                )
+                self._machine.executor.runtime.run_reads(task)
+                return
+            try:
+                has_freed = database.compact(is_thorough, goes_on)
+            except DamageError:
+                continue
+            if has_freed:
+                self._note_large_work()
+            if has_freed or is_large or not goes_on():
+                waiting[database] = None
+        self._convert_outdated()
+        self._limit_log(thorough)
+        self._thread.sweep(frees_memory=self._has_grown())
+        if thorough or self._clock() > self._last_due:
+            self._want_last_checkpoint()
+        self._compacting = False
+
+    def _fits_on_disk(self, database: Database) -> bool:
+        """Whether a checkpoint could write a compacted graph. One that cannot frees no space."""
+        machine = self._machine
+        is_full = bool(machine.room.disk_trouble)
+        return not is_full or data_bytes(database.head) < machine.host.free_bytes() // 2
+
+    def _convert_outdated(self) -> None:
+        """Have the next checkpoint write the open graphs that lie in an earlier version's blocks.
+
+        Reading those takes a conversion, which would go on for ever if nobody wrote to them.
+        """
+        databases = self._machine.replica.databases
+        if self._machine.replica.format < formats.COMPACT_ROOTS or self._thread.saving:
+            return
+        opened = set(databases.open)
+        for database in opened - self._current:
+            stored = databases.stored.get(database.record.number)
+            with suppress(CorruptionError):  # the store has reported it
+                if isinstance(stored, StoredGraph) and stored.is_outdated():
+                    database.set_changed()
+                    self._note_large_work()
+        self._current = opened
+
+    def _note_large_work(self) -> None:
+        self._pool.freed()
+        self._last_due = self._clock() + _CALM_SECONDS
+
+    def _want_last_checkpoint(self) -> None:
+        replica, self._last_due = self._machine.replica, inf
+        if replica.format >= formats.CHECKPOINTS:
+            self._last_index = replica.applied_index + 1
+            self._last_deadline = self._clock() + _ENTRY_SECONDS_MAX
+            self._machine.ask_for_entry(self._last_index)
+
+    def _take_last_checkpoint(self) -> None:
+        """Begin the last checkpoint once it can. In the state machine's thread."""
+        if self._machine.replica.applied_index < self._last_index:
+            self._machine.ask_for_entry(self._last_index)
+            if self._clock() < self._last_deadline:
+                return
+        if self._last_index and not self._thread.saving:
+            self._thread.adoption.choose_reopened()
+            self._thread.sweep(frees_memory=True)
+            self._last_index = 0
+
+    def _compact_fork(self, database: Database, start: Root, thorough: bool, frees: bool) -> None:
+        """Compact a fork of a graph. It runs in a reader thread, while writes go on.
+
+        ``frees`` says that the round of compaction is for FREE MEMORY.
+        """
+        compacted = start.fork()
+        with suppress(DamageError):
+            compact(compacted, thorough=thorough)
+
+        def adopt() -> None:
+            if database.is_open:
+                database.set_changed()
+                database.adopt_pieces(start, compacted)
+            self._note_large_work()
+            if database.is_open and takes_long(database.head):
+                self._fork_from = self._clock() + _FORK_AGAIN_SECONDS
+            if not database.dropped:
+                self._machine.replica.databases.uncompacted[database] = None
+            self._compact(thorough=frees)
+
+        self._thread.worker.submit(adopt)
+
+    def _has_grown(self) -> bool:
+        """Whether data has taken so much of its room that a checkpoint should free it."""
+        data, thread = self._pool.measured.data_bytes, self._thread
+        count, least = self._least
+        least = min(least, data) if count == thread.saved_count else data
+        self._least = thread.saved_count, least
+        room = LARGE_WRITES_PART * self._pool.limit_bytes - least
+        is_short = data > _SHORT_PART * self._pool.limit_bytes
+        is_short |= len(self._machine.replica.databases.unsaved) > _UNSAVED_DATABASES_MAX
+        thread.is_short = is_short or data - least > room / 2 or bool(self._freeing)
+        return data - least > max(room / _ROOM_PARTS, _GROWN_BYTES_MIN)
+
+    def _limit_log(self, thorough: bool) -> None:
+        pool, now = self._pool, self._clock()
+        if pool.log_bytes - self._busy_bytes > _CALM_BYTES:
+            self._busy_at, self._busy_bytes = now, pool.log_bytes
+            self._last_due = now + _CALM_SECONDS
+        most = pool.limit_bytes // _LOG_PARTS
+        calm = min(max(pool.measured.data_bytes // _CALM_LOG_PARTS, _CALM_LOG_BYTES_MIN), most)
+        if thorough:
+            self._thread.limit_log(limits.LOG_LEFT_BYTES_MAX, limits.LOG_LEFT_BYTES_MAX // 2)
+        elif now - self._busy_at > _CALM_SECONDS:
+            self._thread.limit_log(calm, min(calm // 2, _CALM_BYTES))
+        else:
+            self._thread.limit_log(most, calm)

@@ -1,0 +1,185 @@
+"""Fetches single blocks, or the blocks of whole databases, from another server."""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from functools import partial
+from math import inf
+from typing import TypeVar
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.database import owner_of
+from rayft.actors.database.rpc.repair_messages import (
+    BlocksFound,
+    BlocksWanted,
+    CheckpointOffered,
+    CheckpointWanted,
+    RepairNote,
+)
+from rayft.actors.database.server.repair.jobs import Job, Runner
+from rayft.actors.database.server.repair.lending import NAMES_MAX
+from rayft.actors.database.storage.block_directory import BlockDirectory
+from rayft.actors.database.storage.block_files import MappedBlock
+from rayft.actors.database.storage.block_table import BlockTable, Row
+from rayft.actors.database.storage.catalog import Catalog
+from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.database.storage.uploaded_blocks import UPLOAD
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.base.blocks import Directory, block_name
+
+__all__ = ["Fetching", "PartialCopy"]
+
+# A question is repeated at this interval, until its server counts as silent.
+REPEAT_SECONDS = 0.5
+SILENT_SECONDS = 5.0
+# So long another server may take to write a checkpoint.
+CHECKPOINT_SECONDS_MAX = 300.0
+# Blocks that are looked up or listed at once. The other server's offer is renewed after as many.
+_STEP_NAMES = 2_048
+
+_Answer = TypeVar("_Answer", BlocksFound, CheckpointOffered)
+
+
+class Fetching:
+    """Asks other servers, one question at a time. Its jobs raise ``GraphError`` if they fail."""
+
+    def __init__(self, send: Callable[[int, RepairNote], None], clock: Callable[[], float]) -> None:
+        self._send = send
+        self._clock = clock
+        self._questions = itertools.count(int(clock() * 1e6))  # unlike those of an earlier process
+        self._asked = 0, 0  # the peer and the question
+        self._answer: RepairNote | None = None
+
+    def on_answer(self, peer: int, answer: BlocksFound | CheckpointOffered) -> None:
+        if (peer, answer.question) == self._asked:
+            self._answer = answer
+
+    def _ask(
+        self, peer: int, note: BlocksWanted | CheckpointWanted, kind: type[_Answer]
+    ) -> Job[_Answer]:
+        self._asked, began, sent_at = (peer, note.question), self._clock(), -inf
+        while not (isinstance(answer := self._answer, kind) and answer.question == note.question):
+            if self._clock() - began > SILENT_SECONDS:
+                raise GraphError(f"server {peer} does not answer")
+            if self._clock() - sent_at >= REPEAT_SECONDS:
+                sent_at = self._clock()
+                self._send(peer, note)
+            yield
+        self._answer = None
+        return answer
+
+    def blocks(
+        self, peer: int, names: Sequence[bytes], take: Callable[[bytes, bytes], None]
+    ) -> Job[None]:
+        """Give ``take`` the name and the verified bytes of each of the blocks that a peer has."""
+        done, begun = 0, bytearray()
+        while True:
+            some = list(names[done : done + NAMES_MAX])
+            wanted = BlocksWanted(next(self._questions), some, len(begun))
+            found = yield from self._ask(peer, wanted, BlocksFound)
+            for count, (name, piece) in enumerate(zip(some, found.blocks, strict=False), 1):
+                begun += piece or b""
+                if not (found.is_cut and count == len(found.blocks)):
+                    if block_name(data := bytes(begun)) == name:
+                        take(name, data)
+                    done, begun = done + 1, bytearray()
+            if done == len(names) or not found.blocks:
+                return
+            if len(begun) > limits.TRANSACTION_BYTES_MAX:
+                raise GraphError(f"server {peer} sends a block without an end")
+
+    def offer(self, peer: int, databases: list[int], at_least: int) -> Job[CheckpointOffered]:
+        """Wait until a peer has some of the databases in a checkpoint that is new enough."""
+        deadline = self._clock() + CHECKPOINT_SECONDS_MAX
+        while (now := self._clock()) < deadline:
+            wanted = CheckpointWanted(next(self._questions), databases, at_least)
+            offered = yield from self._ask(peer, wanted, CheckpointOffered)
+            if not offered.databases:
+                raise GraphError(f"server {peer} has no good copy")
+            if offered.top:
+                return offered
+            while self._clock() - now < REPEAT_SECONDS / 4:
+                yield
+        raise GraphError(f"server {peer} writes no checkpoint")
+
+
+class PartialCopy:
+    """Copies some databases of another server's checkpoint, without the blocks that are good here.
+
+    The blocks go to a file that no manifest lists. It counts as left, so the next checkpoint takes
+    over what is used of it.
+    """
+
+    def __init__(
+        self,
+        blocks: BlockDirectory,
+        fetch: Callable[[Sequence[bytes], Callable[[bytes, bytes], None]], Job[None]],
+        runner: Runner,
+        free_bytes: Callable[[], int],
+    ) -> None:
+        self._blocks = blocks
+        self._fetch = fetch
+        self._runner = runner
+        self._free_bytes = free_bytes
+        self._draft = blocks.begin()
+        self._table = BlockTable()
+
+    def find(self, name: bytes) -> MappedBlock | None:
+        row, draft = self._table.get(name), self._draft
+        return row and MappedBlock(draft.base.files.get(row.file, draft.file), row.place)
+
+    def run(self, top: bytes, databases: Collection[int]) -> Job[Checkpoint]:
+        """Return the checkpoint with that top, in which only ``databases`` can be opened."""
+        try:
+            yield from self._get([top])
+            pages = Directory(self, top)
+            yield from self._get([*pages.directories, *pages.leaves])
+            owners, graphs = {*databases, UPLOAD}, Catalog.read(top, self).graph_pages.values()
+            tops = [one for page in graphs for n, one in page.tops.items() if owner_of(n) in owners]
+            yield from self._get_trees(tops)
+            fetched = self._draft.file.finish()
+        finally:
+            self._blocks.end(self._draft)
+            self._draft.file.unlink()
+        for file in fetched.values():
+            file.is_left = True
+        files = {**self._draft.base.files, **fetched}
+        return Checkpoint(Manifest.of(top, self._table, files), files, self._draft.base.shared)
+
+    def _get_trees(self, waiting: list[bytes]) -> Job[None]:
+        seen = set(waiting)
+        while waiting:
+            some, waiting, leaves = waiting[:_STEP_NAMES], waiting[_STEP_NAMES:], list[bytes]()
+            yield from self._get(some)
+            for directory in (Directory(self, name) for name in some):
+                leaves += directory.leaves
+                waiting += [name for name in directory.directories if name not in seen]
+                seen.update(directory.directories)
+            yield from self._get(leaves)
+
+    def _get(self, names: list[bytes]) -> Job[None]:
+        names = [name for name in dict.fromkeys(names) if self._table.get(name) is None]
+        for start in range(0, len(names), _STEP_NAMES):
+            some = names[start : start + _STEP_NAMES]
+            lacking = yield from self._runner.in_thread(partial(self._keep_own, some))
+            yield from self._fetch(lacking, self._add)
+            if not all(map(self._table.get, lacking)):
+                raise GraphError("the other server's copy is damaged, too")
+
+    def _keep_own(self, names: list[bytes]) -> list[bytes]:
+        """Enter the blocks of which this server has a good copy, and return the other names."""
+        base = self._draft.base
+        for row in filter(None, map(base.table.get, names)):
+            with suppress(CorruptionError):
+                base.read_at(row.place)
+                self._table.set(row)
+        return [name for name in names if self._table.get(name) is None]
+
+    def _add(self, name: bytes, data: bytes) -> None:
+        if self._free_bytes() - len(data) < limits.DISK_FREE_BYTES_MIN // 2:
+            raise GraphError("the disk has no room for a copy")
+        if name in self._blocks.damage.missing:
+            self._blocks.damage.mend(name, data)
+        self._table.set(Row(*self._draft.file.add(name, data), as_leaf=1))

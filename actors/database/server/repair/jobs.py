@@ -1,0 +1,69 @@
+"""Long work of the state machine's thread, written as generators that yield when they must wait."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator
+from concurrent.futures import Future
+from typing import Any, TypeAlias, TypeVar
+
+from rayft.actors.database.server.worker import Task
+
+__all__ = ["Job", "Runner"]
+
+T = TypeVar("T")
+Job: TypeAlias = Generator[None, None, T]
+
+
+class Runner:
+    """Runs one job at a time. ``submit`` queues a task in the thread that calls ``resume``."""
+
+    def __init__(self, submit: Callable[[Task], None], spawn: Callable[[str, Task], None]) -> None:
+        self._submit = submit
+        self._spawn = spawn
+        self._job: Job[None] | None = None
+        self._abandoned: Future[Any] | None = None  # the thread's result that nobody awaits
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether a job runs, or the thread of a cancelled one, which may still write its files."""
+        if self._abandoned is not None and self._abandoned.done():
+            self._abandoned = None
+        return self._job is not None or self._abandoned is not None
+
+    def start(self, job: Job[None]) -> None:
+        assert self._job is None
+        self._job = job
+        self.resume()
+
+    def resume(self) -> None:
+        """Let the job look whether it can go on."""
+        if self._job is not None:
+            try:
+                next(self._job)
+            except StopIteration:
+                self._job = None
+
+    def cancel(self) -> None:
+        job, self._job = self._job, None
+        if job is not None:
+            job.close()
+
+    def in_thread(self, work: Callable[[], T]) -> Job[T]:
+        """Do some work in a thread of its own, and return its result or raise its error."""
+        future = Future[T]()
+
+        def run() -> None:
+            try:
+                future.set_result(work())
+            except Exception as error:
+                future.set_exception(error)
+            self._submit(self.resume)
+
+        self._spawn("repair", run)
+        try:
+            while not future.done():
+                yield
+        except GeneratorExit:
+            self._abandoned = future
+            raise
+        return future.result()

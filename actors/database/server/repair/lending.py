@@ -1,0 +1,79 @@
+"""Answers the servers that repair their files from this one's."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+
+from rayft.actors.base import limits
+from rayft.actors.database.rpc.repair_messages import (
+    BlocksFound,
+    BlocksWanted,
+    CheckpointOffered,
+    CheckpointWanted,
+)
+from rayft.actors.database.server.threads import MachineThread
+from rayft.actors.database.storage.checkpoint import Checkpoint
+from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.graph.errors import CorruptionError
+
+__all__ = ["NAMES_MAX", "Lending"]
+
+# What one answer holds at most. Raft's messages wait behind it.
+ANSWER_BYTES_MAX = 512 * 1024
+NAMES_MAX = 256
+
+
+class Lending:
+    """Hands out verified blocks, whatever else is damaged here. In the state machine's thread."""
+
+    def __init__(
+        self, thread: MachineThread, snapshots: SnapshotStore, clock: Callable[[], float]
+    ) -> None:
+        self._thread = thread
+        self._snapshots = snapshots
+        self._clock = clock
+        self._offered: dict[int, Checkpoint] = {}  # by peer; their files stay open
+        self._cut: dict[bytes, bytes] = {}  # the block in which the last answer ended
+        self._asked_at = clock()
+
+    def sweep(self) -> None:
+        if self._clock() - self._asked_at > limits.SNAPSHOT_LEASE_SECONDS:
+            self._offered, self._cut = {}, {}
+
+    def blocks(self, peer: int, wanted: BlocksWanted) -> BlocksFound:
+        self._asked_at = self._clock()
+        blocks: list[bytes | None] = []
+        offset, room = wanted.offset, ANSWER_BYTES_MAX
+        for name in wanted.names[:NAMES_MAX]:
+            data = self._cut.get(name) or self._read(peer, name)
+            blocks.append(data and data[offset : offset + room])
+            if data is not None and (room := room - max(len(data) - offset, 0)) < 0:
+                self._cut = {name: data}
+                break
+            offset = 0
+        return BlocksFound(wanted.question, blocks, is_cut=room < 0)
+
+    def _read(self, peer: int, name: bytes) -> bytes | None:
+        for checkpoint in filter(None, (self._snapshots.blocks.base, self._offered.get(peer))):
+            with suppress(CorruptionError):  # this server now repairs the block, too
+                if (data := checkpoint.read(name)) is not None:
+                    return data
+        return None
+
+    def checkpoint(
+        self, peer: int, wanted: CheckpointWanted, damaged: Collection[int]
+    ) -> CheckpointOffered | None:
+        """Offer a checkpoint, or begin to write one. None while this server is too far behind."""
+        machine, self._asked_at = self._thread.machine, self._clock()
+        whole = [number for number in wanted.databases if number not in damaged]
+        if not (whole and machine.has_graph):
+            return CheckpointOffered(wanted.question, [])
+        index, checkpoint = self._snapshots.base()
+        if index >= wanted.at_least:
+            self._offered[peer] = checkpoint
+            return CheckpointOffered(wanted.question, whole, index, checkpoint.manifest.top)
+        if machine.replica.applied_index < wanted.at_least or not self._snapshots.has_room():
+            return None
+        self._thread.save_now(wanted.at_least)
+        return CheckpointOffered(wanted.question, whole)

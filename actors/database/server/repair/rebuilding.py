@@ -1,0 +1,121 @@
+"""Rebuilds some databases of a running server from a checkpoint and the log behind it.
+
+The checkpoint may be this server's or another one's, of any moment that the kept entries reach. It
+is opened as a *side replica*, in which all other databases are suspended. That applies the entries
+as every replica does, so merges, resets and pasts need no code here. When it has reached the
+server's applied index, its databases take the place of the server's.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import contextmanager
+
+from rayft.actors.base import limits
+from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.server.repair.jobs import Job
+from rayft.actors.database.state_machine.log_commands import Command, UsersChanged
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.storage.checkpoint import StoredGraphs
+from rayft.actors.raft.messages import Entry
+from rayft.graph.errors import GraphError
+
+__all__ = ["Rebuilder", "SideReplica"]
+
+# A side replica applies entries for so long before the server's own work goes on.
+STEP_SECONDS = 0.05
+# So long a rebuilt database waits for a moment at which the leader has no write to it under way.
+QUIET_SECONDS_MAX = 120.0
+
+
+class SideReplica(Replica):
+    """The databases ``numbers`` of a checkpoint of log index ``index``, in the log's ``format``."""
+
+    def __init__(
+        self, graphs: StoredGraphs, index: int, format: int, numbers: Collection[int]
+    ) -> None:
+        super().__init__()
+        self.applied_index, self.format = index, format
+        first, *pages = (page.contents for page in graphs.checkpoint.catalog.database_pages)
+        directory = Directory.of_pages(pages)
+        others = [record.number for record in directory if record.number not in numbers]
+        suspended = {*others, *graphs.checkpoint.catalog.suspended}
+        self.databases.restore(directory, graphs, first["ids"], suspended)
+        self.pasts.restore(record for record in directory if record.number not in suspended)
+        self.databases.suspend_without_past()
+        self.restore_parts.restore(graphs)
+
+    def _apply_command(self, command: Command, index: int, *, ours: bool = False) -> None:
+        if not isinstance(command, UsersChanged):
+            super()._apply_command(command, index)
+
+
+class Rebuilder:
+    """Keeps the applied entries behind the newest checkpoint. In the state machine's thread."""
+
+    def __init__(self, machine: StateMachine) -> None:
+        self._machine = machine
+        self._clock = machine.executor.runtime.clock
+        self._entries: deque[Entry] = deque()  # the same objects as in Raft's log
+        self._pins: list[int] = []
+
+    def applied(self, entries: Sequence[Entry]) -> None:
+        self._entries.extend(entries)
+
+    def trim(self, snapshot_index: int) -> None:
+        """Let go of the entries that a snapshot has, unless a job needs them and they are few."""
+        entries, last = self._entries, min([snapshot_index, *self._pins])
+        most = min(limits.LOG_BYTES_MAX, self._machine.executor.memory.limit_bytes // 8)
+        if last < snapshot_index and sum(len(entry.data) for entry in entries) > most:
+            last = snapshot_index
+        while entries and entries[0].index <= last:
+            entries.popleft()
+
+    @contextmanager
+    def keeping(self, after: int) -> Iterator[None]:
+        """Keep the entries behind an index, whatever checkpoints are taken meanwhile."""
+        self._pins.append(after)
+        try:
+            yield
+        finally:
+            self._pins.remove(after)
+
+    def is_quiet(self, database: Database) -> bool:
+        """Whether no write to a database is executed and not yet committed."""
+        writer = self._machine.writer
+        return database.version == database.view_version and not writer.long_writes.of(database)
+
+    def take_over(self, side: SideReplica, numbers: Collection[int]) -> Job[set[int]]:
+        """Bring a side replica up to date, and take these databases from it; return which were.
+
+        Raises ``GraphError`` if it cannot be brought up to date.
+        """
+        replica, deadline = self._machine.replica, self._clock() + QUIET_SECONDS_MAX
+        waiting, taken = sorted(numbers), set[int]()  # a parent comes before its branches
+        while waiting and self._clock() < deadline:
+            if self._catch_up(side):
+                for number in waiting.copy():
+                    own, other = replica.databases.get(number), side.databases.get(number)
+                    if own is None or other is None or other.is_suspended:
+                        waiting.remove(number)
+                    elif self.is_quiet(own):
+                        replica.exchange_count += 1
+                        replica.databases.take_over(own, other, side.pasts)
+                        waiting.remove(number)
+                        taken.add(number)
+            if waiting:
+                yield
+        return taken
+
+    def _catch_up(self, side: SideReplica) -> bool:
+        """Apply entries for a short time; return whether both replicas are at the same index."""
+        entries, applied = self._entries, self._machine.replica.applied_index
+        until = self._clock() + STEP_SECONDS
+        while side.applied_index < applied and self._clock() < until:
+            if not entries or entries[0].index > side.applied_index + 1:
+                raise GraphError("too much was written meanwhile")
+            side.apply(entries[side.applied_index + 1 - entries[0].index])
+        return side.applied_index == applied

@@ -1,0 +1,340 @@
+"""Repairs a server's damaged blocks while it serves. ``DESIGN.md`` explains the three ways."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from functools import partial
+from math import inf
+from typing import NoReturn
+
+from rayft.actors.base import formats
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.database import owner_of
+from rayft.actors.database.rpc.peer_messages import SendNote
+from rayft.actors.database.rpc.repair_messages import (
+    BlocksWanted,
+    CheckpointWanted,
+    DamageReport,
+    RepairNote,
+)
+from rayft.actors.database.server.repair.fetching import Fetching, PartialCopy
+from rayft.actors.database.server.repair.jobs import Job, Runner
+from rayft.actors.database.server.repair.lending import Lending
+from rayft.actors.database.server.repair.owners import owners_of
+from rayft.actors.database.server.repair.rebuilding import Rebuilder, SideReplica
+from rayft.actors.database.server.threads import MachineThread
+from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.database.statements.administration import DAMAGE_NOTE
+from rayft.actors.database.storage.checkpoint import Checkpoint, StoredGraphs
+from rayft.actors.database.storage.damage import DamageError, UnderRepair
+from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.actors.raft.messages import TransferLeadership
+from rayft.graph.errors import CorruptionError, GraphError
+
+__all__ = ["Repairer"]
+
+# The pause after a failed attempt doubles from the first of these to the second.
+RETRY_SECONDS, RETRY_SECONDS_MAX = 0.5, 60.0
+# Damage counts as lost after so many attempts, since the others may be repairing it, too.
+ATTEMPTS = 3
+# Good copies wait in memory for a checkpoint. Beyond this, the database is copied through a file.
+COPIES_BYTES_MAX = 32 * 2**20
+# A leader whose repair takes longer hands over to a healthy server, and asks again after as long.
+HAND_OVER_SECONDS = 5.0
+# A checkpoint ends the chance to replay a suspended database's writes. None is taken until that was
+# tried, for the first of these times at most; then for the second only those that are needed.
+HOLD_SECONDS, HOLD_SECONDS_MAX = 15.0, 3600.0
+_NAMED_MAX = 5
+_REMEDY = "Restore a backup of it (memgraph_ha restore --database NAME --replace), or drop it"
+
+
+class Repairer:
+    """One server's repair. It belongs to the state machine's thread, but for ``on_missing``.
+
+    ``members`` gives the ids of the other members, and ``connected`` those that can be reached.
+    """
+
+    def __init__(
+        self,
+        thread: MachineThread,
+        snapshots: SnapshotStore,
+        rebuilder: Rebuilder,
+        runner: Runner,
+        members: Callable[[], Collection[int]],
+        connected: Callable[[], Collection[int]],
+    ) -> None:
+        self._thread = thread
+        self._machine = machine = thread.machine
+        self._databases = machine.replica.databases
+        self._snapshots = snapshots
+        self._damage = snapshots.blocks.damage
+        self._rebuilder = rebuilder
+        self._runner = runner
+        self._members = members
+        self._connected = connected
+        self._clock = clock = machine.executor.runtime.clock
+        self._fetching = Fetching(self._send, clock)
+        self._lending = Lending(thread, snapshots, clock)
+        # Sets of databases, by their numbers.
+        self._owners: set[int] = set()  # use a missing block
+        self._unsavable: set[int] = set()  # need one for a checkpoint
+        self._replayed: set[int] = set()  # are suspended, though their replay was tried
+        self._lost: set[int] = set()
+        self._owners_found_for: object = None
+        self._tried_in: object = None  # the circumstances of the last attempt
+        self._failures = 0
+        self._retry_at = 0.0
+        self._suspended_at = self._hand_over_at = inf
+        self._has_found_damage = False
+        self.beyond_repair = ""  # what is wrong with a file that all databases need
+        self._databases.damage_error = lambda number: self._error(number in self._lost)
+        self._damage.may_have_last_copy = lambda: (
+            machine.has_graph and machine.replica.applied_index > 0 and not self._lost
+        )
+        self.restored()
+
+    # ----------------------------------------------------------------- events
+
+    def on_missing(self, name: bytes, what: str) -> NoReturn:
+        """Fail the read of a damaged block, in any thread."""
+        self._has_found_damage = True
+        is_lost = name in self._damage.lost
+        if not is_lost:
+            log.critical("a block is damaged", reason=what)
+            self._thread.worker.submit(self._begin)
+        raise self._error(is_lost)
+
+    def _error(self, is_lost: bool) -> DamageError:
+        text = f"This database is damaged on server {self._machine.host.server_id}"
+        if is_lost or not self._members():
+            return DamageError(f"{text}, and no running server has a good copy. {_REMEDY}.")
+        return UnderRepair(f"{text}, which is fetching a good copy. Nothing was done; try again.")
+
+    def on_unsavable(self, graph: int) -> None:
+        """Note that a checkpoint has failed, because a graph needs a damaged block."""
+        self._unsavable.add(owner_of(graph))
+
+    def restored(self) -> None:
+        """Begin anew, because a snapshot has replaced the state."""
+        self._runner.cancel()
+        self._tried_in, self._unsavable = None, set()
+        if self._members():
+            self._databases.suspend_without_past()
+
+    def on_note(self, peer: int, note: RepairNote) -> None:
+        if isinstance(note, DamageReport):
+            self._machine.note_health(peer, note.text)
+        elif isinstance(note, BlocksWanted):
+            self._send(peer, self._lending.blocks(peer, note))
+        elif isinstance(note, CheckpointWanted):
+            if (offered := self._lending.checkpoint(peer, note, self._damaged())) is not None:
+                self._send(peer, offered)
+        else:
+            self._fetching.on_answer(peer, note)
+            self._runner.resume()
+
+    def _send(self, peer: int, note: RepairNote) -> None:
+        self._machine.host.post(SendNote(peer, note))
+
+    def holds_checkpoint(self, *, is_needed: bool) -> bool:
+        """Whether a checkpoint must wait, because it would lack writes that can be replayed."""
+        suspended = self._databases.suspended
+        if not (suspended and (fresh := suspended - self._snapshots.blocks.base.catalog.suspended)):
+            self._suspended_at = inf
+            return False
+        self._suspended_at = min(self._suspended_at, self._clock())
+        waited = self._clock() - self._suspended_at
+        if is_needed:
+            return waited < HOLD_SECONDS and not fresh <= self._replayed
+        return waited < HOLD_SECONDS_MAX
+
+    def sweep(self) -> None:
+        self._lending.sweep()
+        if not self._machine.has_graph:
+            return
+        self._begin()
+        if self._damage.copies and not self._thread.saving:
+            self._thread.save_again()
+        self._report()
+        self._hand_over()
+
+    # ----------------------------------------------------------------- attempts
+
+    def _damaged(self) -> set[int]:
+        """The databases that need a repair."""
+        numbers = self._owners | self._databases.suspended
+        for database in self._databases.open if self._has_found_damage else ():
+            indexes = database.head.schema.indexes.values()
+            if any(isinstance(index.failure, DamageError) for index in indexes):
+                numbers.add(owner_of(database.record.number))
+        return {number for number in numbers if self._databases.get(number) is not None}
+
+    def _peers(self) -> list[int]:
+        if self._machine.replica.format < formats.REPAIR:
+            return []
+        return sorted(set(self._members()) & set(self._connected()))
+
+    def _begin(self) -> None:
+        """Begin an attempt if there is damage, and one is due or the circumstances have changed."""
+        if self._runner.is_busy:
+            return
+        if not (self._damage.missing or self._damaged()):
+            self._failures, self._tried_in = 0, None
+            self._lost, self._replayed, self._unsavable = set(), set(), set()
+            return
+        peers, replica = self._peers(), self._machine.replica
+        found = set(self._damage.missing), self._databases.suspended | self._unsavable, peers
+        if found != self._tried_in:
+            self._tried_in, self._failures = found, 0
+        elif self._clock() < self._retry_at and self._owners_found_for == self._owners_key():
+            return
+        if not self._members() or replica.format >= formats.REPAIR:
+            self._runner.start(self._attempt(peers))
+
+    def _attempt(self, peers: list[int]) -> Job[None]:
+        names = set(self._damage.missing)
+        yield from self._runner.in_thread(partial(self._read_again, names))
+        for peer in peers:
+            with suppress(GraphError):
+                if wanted := list(self._damage.missing):
+                    yield from self._fetching.blocks(peer, wanted, self._mend)
+        yield from self._find_owners()
+        self._suspend_unsavable()
+        yield from self._replay(self._damaged() - self._owners)
+        if set(self._damage.missing) - names:
+            return  # the next attempt begins at once, with the cheapest way
+        self._replayed = set(self._databases.suspended)
+        left = self._damaged()
+        for peer in peers:
+            if left:
+                left -= yield from self._copy(peer, left)
+        self._end_attempt(names, left)
+
+    def _end_attempt(self, names: set[bytes], left: set[int]) -> None:
+        self._failures += 1
+        pause = RETRY_SECONDS * 2 ** min(self._failures - 1, 16)
+        self._retry_at = self._clock() + min(pause, RETRY_SECONDS_MAX)
+        self._lost &= left
+        if left and (self._failures >= ATTEMPTS or not self._members()):
+            self._lost = left
+            self._damage.lost = names & set(self._damage.missing)
+            log.critical("no running server has a good copy", databases=self._named(left))
+        for name in names:
+            if self._snapshots.blocks.base.table.get(name) is None:
+                self._damage.forget(name)
+        if self._damage.missing and not left:
+            self._thread.save_again()  # which drops the blocks, or writes the catalog's anew
+
+    def _read_again(self, names: set[bytes]) -> None:
+        """Read the damaged blocks once more, since a disk's error may have passed."""
+        for name in names:
+            with suppress(CorruptionError):
+                if self._snapshots.blocks.base.read(name) is not None:
+                    self._damage.forget(name)
+
+    def _mend(self, name: bytes, data: bytes) -> None:
+        if sum(map(len, list(self._damage.copies.values()))) > COPIES_BYTES_MAX:
+            raise GraphError("too many blocks are damaged")
+        self._damage.mend(name, data)
+        log.info("a damaged block was fetched from another server", block=name.hex())
+
+    def _owners_key(self) -> object:
+        """What changes when the newest checkpoint's damage does."""
+        table = self._snapshots.blocks.base.table
+        return {row for name in list(self._damage.missing) if (row := table.get(name))}
+
+    def _find_owners(self) -> Job[None]:
+        key, base = self._owners_key(), self._snapshots.blocks.base
+        if not key:
+            self._owners = set()
+        elif key != self._owners_found_for or self._failures >= ATTEMPTS:
+            work = partial(owners_of, set(self._damage.missing), base)
+            self._owners = yield from self._runner.in_thread(work)
+        self._owners_found_for = key
+
+    def _suspend_unsavable(self) -> None:
+        """Suspend the databases that would keep all others from being saved."""
+        numbers, self._unsavable = self._unsavable, set()
+        for database in map(self._databases.get, numbers if self._damage.missing else ()):
+            if database is not None and self._rebuilder.is_quiet(database):
+                self._databases.suspend(database)
+
+    def _replay(self, numbers: set[int]) -> Job[None]:
+        """Rebuild databases from this server's own checkpoint, whose blocks are good again."""
+        index, base = self._snapshots.base()
+        if numbers := numbers - base.catalog.suspended:
+            parents = (one.parent for one in map(self._databases.get, numbers) if one)
+            needed = numbers | {parent.record.number for parent in parents if parent}
+            with suppress(GraphError), self._rebuilder.keeping(index):
+                yield from self._rebuild(base, index, needed, numbers)
+
+    def _copy(self, peer: int, numbers: set[int]) -> Job[set[int]]:
+        """Rebuild databases from another server's checkpoint, and return which were."""
+        applied, host = self._machine.replica.applied_index, self._machine.host
+        try:
+            with self._rebuilder.keeping(applied):
+                offered = yield from self._fetching.offer(peer, sorted(numbers), applied)
+                fetch, whole = partial(self._fetching.blocks, peer), set(offered.databases)
+                copy = PartialCopy(self._snapshots.blocks, fetch, self._runner, host.free_bytes)
+                checkpoint = yield from copy.run(offered.top, whole)
+                if (
+                    whole & checkpoint.catalog.suspended
+                ):  # it was repaired since; ask for a later one
+                    self._machine.ask_for_entry(offered.index + 1)
+                return (yield from self._rebuild(checkpoint, offered.index, whole, whole))
+        except GraphError as error:
+            log.warning("a damaged database was not copied", server=peer, reason=error.message)
+            self._machine.ask_for_entry(applied + (self._failures < ATTEMPTS))
+            return set()
+
+    def _rebuild(
+        self, checkpoint: Checkpoint, index: int, needed: set[int], wanted: set[int]
+    ) -> Job[set[int]]:
+        graphs = StoredGraphs(checkpoint, self._thread.saved_indexes)
+        side = SideReplica(graphs, index, self._machine.replica.format, needed)
+        if taken := (yield from self._rebuilder.take_over(side, wanted)):
+            log.info("damaged databases were rebuilt", databases=self._named(taken))
+            self._owners -= taken
+            self._unsavable -= taken
+            self._thread.save_again()
+        return taken
+
+    # ----------------------------------------------------------------- what others learn
+
+    def _named(self, numbers: set[int]) -> str:
+        names = sorted(f"'{one.name}'" for one in map(self._databases.get, numbers) if one)
+        more = f" and {len(names) - _NAMED_MAX} more" if len(names) > _NAMED_MAX else ""
+        return ", ".join(names[:_NAMED_MAX]) + more
+
+    def _report(self) -> None:
+        machine, damaged, texts = self._machine, self._damaged(), []
+        if lost := damaged & self._lost:
+            away = set(self._members()) - set(self._connected())
+            first = f"Start server {min(away)}, which may have one. Otherwise: " if away else ""
+            texts.append(
+                f"{DAMAGE_NOTE} in the database {self._named(lost)}, and no running server has a "
+                f"good copy. {first}{_REMEDY}"
+            )
+        if damaged - lost:
+            texts.append(f"{DAMAGE_NOTE} in {self._named(damaged - lost)}, and is repairing them")
+        if self.beyond_repair:
+            texts.append(f"{self.beyond_repair}. Make a backup, and restore it into a new cluster")
+        if not texts and (self._damage.missing or self._damage.copies):
+            texts.append(f"{DAMAGE_NOTE}, and is replacing them")
+        before, machine.damage = machine.damage, "; ".join(texts)
+        if (before or texts) and (leader := machine.replica.soft_state.leader) in self._peers():
+            self._send(leader, DamageReport(machine.damage))
+
+    def _hand_over(self) -> None:
+        machine, now = self._machine, self._clock()
+        if not (machine.replica.leading_term and self._damaged() - self._lost):
+            self._hand_over_at = inf
+            return
+        self._hand_over_at = min(self._hand_over_at, now + HAND_OVER_SECONDS)
+        unfit = {*machine.unhealthy(), *machine.host.witnesses()}
+        fit = (set(self._peers()) & set(machine.host.voters())) - unfit
+        if fit and now >= self._hand_over_at:
+            self._hand_over_at = inf
+            log.warning("another server, which has no damage, is to lead", server=min(fit))
+            machine.host.post(TransferLeadership(NOBODYS_TOKEN, min(fit)))

@@ -1,0 +1,103 @@
+"""Gives disk space back at once: when the disk is nearly full, and for an erasure.
+
+Otherwise a server keeps some log behind its checkpoint, and empties a file only when half of it is
+dead. Here a checkpoint cuts the whole log, and further ones move the live blocks out of the files.
+They may use the *reserve*: the space that is left when other writes are refused.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+from rayft.actors.base import formats
+from rayft.actors.database.server.repair.jobs import Job
+from rayft.actors.database.server.threads import MachineThread
+from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.graph.errors import GraphError
+
+__all__ = ["Space"]
+
+# On a full disk, a file is emptied if more than this part of it is dead.
+DEAD_PART = 0.05
+# The pause between two rounds on a full disk, in which deletions gather.
+PAUSE_SECONDS = 1.0
+# A checkpoint that has not begun by then lacks a leader, or waits for the end of a restore.
+BEGIN_SECONDS_MAX = 60.0
+
+
+class Space:
+    """Frees one server's disk space, in the state machine's thread. Jobs raise ``GraphError``."""
+
+    def __init__(self, thread: MachineThread, snapshots: SnapshotStore) -> None:
+        self._thread = thread
+        self._machine = thread.machine
+        self._snapshots = snapshots
+        self._blocks = snapshots.blocks
+        self._clock = thread.machine.executor.runtime.clock
+        self._due_at = 0.0
+        self._dropped_count = 0
+        self._freed_at = -1  # the count of checkpoints at the end of the last round
+
+    @property
+    def is_due(self) -> bool:
+        """Whether the disk is nearly full, and something may have been deleted."""
+        replica = self._machine.replica
+        if not self._machine.room.disk_trouble or replica.format < formats.CHECKPOINTS:
+            self._freed_at = -1
+            return False
+        has_news = self._thread.saved_count != self._freed_at
+        if self._machine.has_graph:
+            has_news |= bool(replica.databases.unsaved or replica.pasts.shelf.changes)
+        else:  # a witness cannot tell what its entries mean
+            has_news |= replica.applied_index > self._thread.snapshot_index
+        return has_news and self._thread.takes_snapshots and self._clock() >= self._due_at
+
+    def free(self) -> Job[None]:
+        with suppress(GraphError), self.using_reserve():
+            yield from self.checkpoint()
+            yield from self.empty_files(DEAD_PART)
+        self.close_old_files()
+        self._freed_at, self._due_at = self._thread.saved_count, self._clock() + PAUSE_SECONDS
+
+    def close_old_files(self) -> None:
+        """Collect garbage if that may hold a removed file, whose space is not free before."""
+        if self._blocks.has_old_files_open():
+            self._machine.executor.memory.release()
+
+    @contextmanager
+    def using_reserve(self) -> Iterator[None]:
+        self._blocks.frees_space = True
+        if (dropped := self._machine.replica.databases.dropped_count) != self._dropped_count:
+            self._dropped_count = dropped
+            self._snapshots.forget_lack()
+        try:
+            yield
+        finally:
+            self._blocks.frees_space, self._blocks.to_empty = False, frozenset()
+
+    def checkpoint(self) -> Job[None]:
+        """Wait for a checkpoint of this moment, or of a later one."""
+        thread = self._thread
+        while thread.saving:
+            yield
+        count, deadline = thread.saved_count, self._clock() + BEGIN_SECONDS_MAX
+        while thread.saved_count == count:
+            if not thread.saving:
+                if not self._snapshots.has_room():
+                    raise GraphError("its disk has no room for a checkpoint")
+                if self._clock() > deadline:
+                    raise GraphError("it cannot take a checkpoint now")
+                thread.save_again()
+            yield
+
+    def empty_files(self, dead_part: float) -> Job[frozenset[int]]:
+        """Empty the files of which more than a part is dead; return those that had no room."""
+        blocks, manifest = self._blocks, self._blocks.base.manifest
+        sizes = manifest.lengths.items()
+        left = frozenset(n for n, size in sizes if size - manifest.used[n] > dead_part * size)
+        while left and left != blocks.to_empty:
+            blocks.to_empty = left
+            yield from self.checkpoint()
+            left = left.intersection(blocks.base.files)
+        return left

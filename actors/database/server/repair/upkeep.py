@@ -1,0 +1,77 @@
+"""Connects repair, the freeing of disk space and erasure to a server's state machine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+
+from rayft.actors.database.rpc.repair_messages import RepairNote
+from rayft.actors.database.server.repair.erasure import Erasure
+from rayft.actors.database.server.repair.jobs import Runner
+from rayft.actors.database.server.repair.rebuilding import Rebuilder
+from rayft.actors.database.server.repair.repairing import Repairer
+from rayft.actors.database.server.repair.space import Space
+from rayft.actors.database.server.threads import MachineThread, Observer
+from rayft.actors.database.server.worker import Task
+from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.actors.raft.messages import Entry
+
+__all__ = ["Upkeep"]
+
+
+class Upkeep(Observer):
+    """Runs a server's jobs on its files, in the state machine's thread."""
+
+    def __init__(
+        self,
+        thread: MachineThread,
+        snapshots: SnapshotStore,
+        spawn: Callable[[str, Task], None],
+        members: Callable[[], Collection[int]],
+        connected: Callable[[], Collection[int]],
+    ) -> None:
+        self._thread = thread
+        # A repair must not wait for the other jobs, which may need its blocks.
+        self._repairing = Runner(thread.worker.submit, spawn)
+        self._freeing = Runner(thread.worker.submit, spawn)
+        self._rebuilder = rebuilder = Rebuilder(thread.machine)
+        self._space = Space(thread, snapshots)
+        self.repairer = Repairer(thread, snapshots, rebuilder, self._repairing, members, connected)
+        self.erasure = Erasure(thread, snapshots, self._space, rebuilder, self._freeing)
+        thread.observer = self
+
+    def sweep(self) -> None:
+        self._resume()
+        self.repairer.sweep()
+        if self._freeing.is_busy:
+            return
+        if self.erasure.waiting:
+            self._freeing.start(self.erasure.run())
+        elif self._space.is_due:
+            self._freeing.start(self._space.free())
+
+    def _resume(self) -> None:
+        self._repairing.resume()
+        self._freeing.resume()
+
+    def applied(self, entries: Sequence[Entry]) -> None:
+        if self._thread.machine.has_graph:
+            self._rebuilder.applied(entries)
+        self._resume()
+
+    def saved(self, index: int) -> None:
+        self._rebuilder.trim(index)
+        self._thread.worker.submit(self._resume)
+
+    def restored(self, index: int) -> None:
+        self._freeing.cancel()
+        self.repairer.restored()
+        self._rebuilder.trim(index)
+
+    def on_note(self, peer: int, note: RepairNote) -> None:
+        self.repairer.on_note(peer, note)
+
+    def on_unsavable(self, graph: int) -> None:
+        self.repairer.on_unsavable(graph)
+
+    def holds_checkpoint(self, *, is_needed: bool) -> bool:
+        return self.repairer.holds_checkpoint(is_needed=is_needed)

@@ -1,0 +1,90 @@
+"""A Raft server as a Ray actor: the mailbox of a ``ServerProcess``.
+
+Everything reaches the server as an actor call that only puts something into a queue and returns:
+
+    deliver    messages of other servers          own thread, so that they never wait for clients
+    submit     requests of gateways               parsed and sorted (``dispatch.py``)
+    tick       the timer's (``timer.py``), when the core's deadline has come
+    introduce  a new server or gateway, or a new incarnation of one
+    watch      returns when the server stops; ends in an error when its process dies
+    refused    a member says that this server must not take part, and why
+
+The first two come through channels instead, where there are some
+(``actors/database/rpc/channels.py``). All three go into the same ``ServerMailbox``, in which the
+timer needs no Ray call.
+
+Calls between servers are one-way: nobody waits for an answer, and a message that is lost is sent
+again by Raft.
+
+The server itself is imported where it runs: the command that starts it only needs this class.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+import ray
+
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.server.server_settings import ServerSettings
+
+__all__ = ["ServerActor"]
+
+
+class ServerActor:
+    """One Raft server. ``start`` must be called first."""
+
+    def __init__(self, settings: ServerSettings) -> None:
+        from rayft.actors.database.server.server_process import ServerProcess
+
+        self._process = ServerProcess(settings)
+
+    @ray.method(concurrency_group="control")
+    def start(self) -> dict[str, Any]:
+        """Open the data directory and join the cluster; see ``ServerProcess.start``."""
+        return self._process.start()
+
+    @ray.method(concurrency_group="control")
+    def stop(self, hand_over: bool = False) -> None:
+        """Stop the server cleanly. With ``hand_over``, a leader first transfers its leadership."""
+        self._process.stop(hand_over)
+
+    @ray.method(concurrency_group="peer", num_returns=0)
+    def deliver(self, data: bytes) -> None:
+        """Queue the messages of another server."""
+        self._process.deliver(data)
+
+    @ray.method(concurrency_group="client", num_returns=0)
+    def submit(self, gateway: int, data: bytes, stream: int = 0, number: int = 0) -> None:
+        """Queue a message with requests of a gateway."""
+        self._process.submit(gateway, data, stream, number)
+
+    @ray.method(concurrency_group="control")
+    def introduce(self, newcomers: list[Introduction]) -> None:
+        """Record the servers and gateways that are introduced, in place of older incarnations."""
+        self._process.introduce(newcomers)
+
+    @ray.method(concurrency_group="control", num_returns=0)
+    def refused(self, by: int, kind: str, reason: str) -> None:
+        """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
+        self._process.refused(by, kind, reason)
+
+    @ray.method(concurrency_group="control")
+    def describe(self) -> dict[str, Any] | None:
+        """The fields of this server's ``Introduction``; ``None`` before it has started."""
+        return self._process.describe()
+
+    @ray.method(concurrency_group="watch")
+    def watch(self) -> dict[str, str] | None:
+        """Block until the server stops; return why it must not restart, or None."""
+        return self._process.watch()
+
+    @ray.method(concurrency_group="watch")
+    def restart_wanted(self) -> None:
+        """Block until an operator asks for this server's restart (``RESTART SERVER``)."""
+        self._process.restart_wanted()
+
+    @ray.method(concurrency_group="control")
+    def status(self) -> dict[str, Any] | None:
+        """The server's status for the supervisor and the handle; ``None`` before its start."""
+        return self._process.status()

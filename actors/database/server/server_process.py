@@ -1,0 +1,382 @@
+"""The process of a Raft server: threads around ``RaftServer``, its data directory and its ways out.
+
+A thread watches the peers' ``watch`` calls: when a peer's process dies the core is told at once
+(``PeerDown``), which is much faster than an election time-out.
+
+What the server is made of, apart from Ray and threads, is put together in ``assembly.py``. The
+process ends itself when a thread fails, when the disk fails, and when its supervisor is gone.
+"""
+
+from __future__ import annotations
+
+import os
+import sys
+import threading
+import time
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import ray
+
+from rayft.actors.base.addresses import Place
+from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
+from rayft.actors.base.formats import installed_version, outdated_text
+from rayft.actors.base.logs import configure_logs, event_file, log
+from rayft.actors.database.execution.algorithms import engine_with_tasks
+from rayft.actors.database.execution.reader_pool import SWITCH_INTERVAL_SECONDS, ReaderPool
+from rayft.actors.database.readers.sizing import usable_cores
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.bridge import Switchboard, bridge_secret
+from rayft.actors.database.rpc.channels import Channels
+from rayft.actors.database.rpc.envelope import lost_directory_text
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.pulse import Pulse
+from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
+from rayft.actors.database.server.administration_server import (
+    GatewayGone,
+    GatewayMet,
+    PeerMet,
+    PeerRefused,
+)
+from rayft.actors.database.server.assembly import Assembly, Inbox, Surroundings
+from rayft.actors.database.server.info import raft_info, restarting, server_status, storage_info
+from rayft.actors.database.server.mailbox import ServerMailbox
+from rayft.actors.database.server.reader_launcher import ReaderLauncher
+from rayft.actors.database.server.server_loop import ServerLoop
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.server.timer import Timer
+from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
+from rayft.actors.database.storage.neighbour_files import NeighbourFiles
+from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
+from rayft.actors.platform.oom_score import take_oom_score_of_parent
+from rayft.actors.platform.process_memory import RealMemory
+from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
+from rayft.actors.raft.ready import Role
+from rayft.graph import procedure_library  # noqa: F401  # now: an upgrade may replace its files
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+
+__all__ = ["ServerProcess"]
+
+
+EXIT_STATUS_FAILURE = 70  # sysexits.h: internal software error
+EXIT_STATUS_RESTART = 75  # sysexits.h: temporary, try again
+HANDOVER_POLL_SECONDS = 0.005
+HANDOVER_TRIES = 4
+# Whoever stops this server waits somewhat longer (``supervisor.py``).
+LAST_SNAPSHOT_SECONDS_MAX = 20.0
+
+
+class ServerProcess:
+    """One server with its threads and channels.
+
+    ``start`` opens the server's directory and must be called first.
+
+    The public methods are those of ``ServerActor``.
+    """
+
+    def __init__(self, settings: ServerSettings) -> None:
+        self._settings = settings
+        self._inbox = Inbox()
+        self._stopping = threading.Event()
+        self._incarnation = 0
+        self._verdict: dict[str, str] | None = None
+        self._refused_by: dict[int, str] = {}
+        self._restart_wanted = threading.Event()
+
+    # ----------------------------------------------------------------- life
+
+    def start(self) -> dict[str, Any]:
+        """Open the data directory, start the server's threads, and join the cluster.
+
+        Returns what ``describe`` does, or ``{"refused": why, "removed": ...}`` if the directory
+        cannot be used, or the server was removed from its cluster; nothing was changed then.
+        """
+        settings = self._settings
+        configure_logs(Path(settings.directory) / "log" / "server.log", settings.server_id)
+        take_oom_score_of_parent()
+        sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
+        try:
+            self._open()
+        except (DirectoryRefused, CorruptionError) as error:
+            log.error("refused to start", reason=str(error))
+            return {"refused": str(error), "removed": isinstance(error, ServerRemoved)}
+        self._begin()
+        return self._description()
+
+    def _open(self) -> None:
+        settings = self._settings
+        self._directory = DataDirectory.open(Path(settings.directory), settings.server_id)
+        if (
+            settings.voters == (settings.server_id,)
+            and not (self._directory.path / "raft").exists()
+        ):
+            self._directory.begin_alone()
+        self._channels = Channels(settings.server_id)
+        self._transport = Transport(
+            settings.server_id,
+            on_down=lambda peer: self._inbox.post(PeerDown(peer)),
+            on_unreachable=lambda peer: self._inbox.post(Unreachable(peer)),
+            on_gateway_down=self._gateway_down,
+            on_gateway_back=self._announce_again,
+            channels=self._channels,
+        )
+        self._readers = ReaderPool(self._fail)
+        self._pulse = Pulse(self._directory.path)
+        surroundings = Surroundings(
+            run_reads=self._readers.submit,
+            reader_load=self._readers.load,
+            fail=self._fail,
+            pause=time.sleep,
+            process_memory=RealMemory(),
+            log_query=event_file(self._directory.path / "log" / "query.log", settings.server_id),
+            write_pulse=self._pulse.write,
+            tell_unheard=self._transport.announce_unheard,
+            tell_readers=self._transport.announce_readers,
+            removed=self._removed,
+            dismiss=lambda peer: self._transport.dismiss(peer, _left_text(peer)),
+            new_engine=engine_with_tasks(),
+            neighbours=NeighbourFiles(self._directory.path / "neighbours"),
+            new_reader=ReaderLauncher(
+                settings.server_id, self._directory.path, settings.queries, self._channels
+            ),
+            cores=usable_cores(),
+        )
+        self._assembly = Assembly(
+            settings, self._directory, self._transport, self._inbox, surroundings, self._inform
+        )
+        pool = self._assembly.executor.memory
+        SPARE_MEMORY.has_room, SPARE_MEMORY.may_fill_index = pool.can_spare, pool.may_fill_index
+        self._mailbox = ServerMailbox(self._assembly, self._transport, self._fail)
+
+    def _begin(self) -> None:
+        self._readers.start()
+        self._assembly.start()
+        self._transport.start()
+        self._timer = Timer(self._mailbox.tick)
+        self._timer.arm(self._assembly.core.deadline_ms)
+        self._timer.start()
+        # No method of the actor: Ray would trace each turn.
+        timer, assembly = self._timer, self._assembly
+        loop = ServerLoop(
+            lambda: timer.arm(assembly.advance()), self._inbox.is_empty, self._fail, self._stopping
+        )
+        self._inbox.posted = loop.posted
+        loop.start()
+        threading.Thread(target=self._housekeeping, name="housekeeping", daemon=True).start()
+        switchboard = Switchboard(
+            ray.get_runtime_context().current_actor,
+            lambda: self._description() if self._incarnation else None,
+            self._transport.gateways,
+        )
+        self._channels.switchboard = switchboard.serve, bridge_secret()
+        host = str(ray.util.get_node_ip_address())  # type: ignore[no-untyped-call]
+        self._channels.listen(self._mailbox, host, self._settings.channel_port)
+        self._incarnation = self._directory.identity.incarnation
+
+    def stop(self, hand_over: bool = False) -> None:
+        """Stop the server cleanly. What was acknowledged is durable already.
+
+        With ``hand_over`` a leader first hands its leadership to another server. It asks a few
+        times, each for as long as an election takes: a busy successor is still better than none.
+        """
+        log.info("stopping", hand_over=hand_over)
+        if hand_over:
+            self._hand_over()
+        if not self._stopping.is_set():  # else its threads may have ended
+            self._assembly.machine_thread.save_before_end(LAST_SNAPSHOT_SECONDS_MAX)
+        self._stopping.set()
+        self._assembly.stop()
+
+    def _hand_over(self) -> None:
+        core = self._assembly.core
+        term = core.term
+        patience_s = self._settings.election_timeout_max_ms / 1000
+        for _ in range(HANDOVER_TRIES):
+            if core.role is not Role.LEADER or core.membership.voters == (core.server_id,):
+                return
+            self._inbox.post(TransferLeadership(NOBODYS_TOKEN))
+            deadline = time.monotonic() + patience_s
+            # Until the next leader has been heard: then it has told the gateways, too.
+            while time.monotonic() < deadline:
+                if core.term > term and core.leader not in (0, core.server_id):
+                    log.info("leadership transferred", leader=core.leader, term=core.term)
+                    return
+                time.sleep(HANDOVER_POLL_SECONDS)
+        log.warning("nobody has taken the leadership over in time")
+
+    def _end(self, kind: str, reason: str) -> None:
+        """Stop the server permanently, because it must not take part in the cluster any more."""
+        if self._verdict is not None:
+            return
+        log.error("this server must not take part any more", kind=kind, reason=reason)
+        if kind == REMOVED:
+            self._directory.mark_removed()
+        self._verdict = {"kind": kind, "reason": reason}
+        self._stopping.set()
+        # In a thread of its own: it may be the server loop that has found out.
+        threading.Thread(target=self._assembly.stop, name="end", daemon=True).start()
+
+    # ----------------------------------------------------------------- mailbox
+
+    def deliver(self, data: bytes) -> None:
+        self._mailbox.deliver(data)
+
+    def submit(self, gateway: int, data: bytes, stream: int = 0, number: int = 0) -> None:
+        self._mailbox.submit(gateway, data, stream, number)
+
+    def introduce(self, newcomers: list[Introduction]) -> None:
+        """Record the servers and gateways that are introduced, in place of older incarnations."""
+        for newcomer in newcomers:
+            if newcomer.kind == "server":
+                self._meet_server(newcomer)
+            elif self._transport.meet(newcomer):
+                server_id, key = newcomer.server_id, newcomer.key
+                self._inbox.post(GatewayMet(server_id, newcomer.address, newcomer.open, key))
+                self._announce_again()
+
+    def _announce_again(self) -> None:
+        """Announce the leader again, for a gateway that may have missed it."""
+        self._assembly.announce_again()
+        self._mailbox.tick()
+
+    def _meet_server(self, newcomer: Introduction) -> None:
+        server_id, sender = newcomer.server_id, self._assembly.sender
+        if server_id == self._settings.server_id:
+            return
+        if self._assembly.server.was_removed(server_id):
+            self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
+            return
+        if sender.is_outdated(newcomer.format):
+            text = outdated_text(newcomer.format, sender.format_in_force)
+            self._refuse(newcomer, OUTDATED, text)
+            return
+        incarnation, directory = newcomer.incarnation, newcomer.directory
+        objection = sender.objection(server_id, incarnation, directory, newcomer.cluster_id)
+        if not objection:
+            if self._transport.meet(newcomer):
+                place = Place(newcomer.address, directory)
+                peers, peer_format, version = newcomer.peers, newcomer.format, newcomer.version
+                kind = newcomer.witness
+                self._inbox.post(
+                    PeerMet(server_id, incarnation, place, peers, peer_format, version, kind)
+                )
+        elif sender.is_stranger(server_id, directory):
+            self._refuse(newcomer, LOST, lost_directory_text(server_id))
+        elif newcomer.cluster_id not in ("", sender.cluster_id):
+            self._refuse(newcomer, FOREIGN, objection)
+
+    def _refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
+        self._transport.refuse(newcomer, kind, reason)
+        self._inbox.post(PeerRefused(newcomer.server_id, f"a server is refused: {reason}"))
+
+    def refused(self, by: int, kind: str, reason: str) -> None:
+        """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
+        if self._incarnation == 0 or self._stopping.is_set():
+            return
+        log.error("refused", by=by, kind=kind, reason=reason)
+        self._refused_by[by] = reason
+        if kind in (REMOVED, LOST, OUTDATED):
+            self._end(kind, reason)
+
+    def describe(self) -> dict[str, Any] | None:
+        """The fields of this server's ``Introduction``; ``None`` before it has started."""
+        return self._description() if self._incarnation else None
+
+    def _description(self) -> dict[str, Any]:
+        return {
+            "kind": "server",
+            "server_id": self._settings.server_id,
+            "incarnation": self._incarnation,
+            "address": self._settings.address,
+            "directory": self._directory.identity.directory,
+            "cluster_id": self._assembly.sender.cluster_id,
+            "peers": tuple(self._assembly.sender.known_directories.items()),
+            "format": self._settings.newest_format,
+            "version": installed_version(),
+            "exact_reads": True,
+            "witness": self._assembly.is_witness,
+            "endpoints": self._channels.endpoints,
+            "secret": self._channels.secret,
+            "pid": os.getpid(),
+            "pulse": self._pulse.path,
+        }
+
+    def watch(self) -> dict[str, str] | None:
+        """Block until the server stops; return why it must not restart, or None."""
+        self._stopping.wait()
+        return self._verdict
+
+    def restart_wanted(self) -> None:
+        """Block until an operator asks for this server's restart (``RESTART SERVER``)."""
+        self._restart_wanted.wait()
+
+    def status(self) -> dict[str, Any] | None:
+        """The server's status for the supervisor and the handle; ``None`` before its start."""
+        if not self._incarnation:
+            return None
+        return server_status(self._assembly, self._refused_by)
+
+    # ----------------------------------------------------------------- threads
+
+    def _housekeeping(self) -> None:
+        while not self._stopping.wait(0.5):
+            self._assembly.sweep()
+            self._mailbox.sweep()
+            self._channels.sweep()
+            if not _alive(self._settings.supervisor_pid):
+                log.warning("the supervisor is gone: stopping")
+                os._exit(0)
+
+    def _fail(self, error: BaseException) -> None:
+        """End the process after a thread or the disk has failed. A restart recovers from disk."""
+        if isinstance(error, Outdated):
+            self._end(OUTDATED, str(error))
+            return
+        if isinstance(error, Restart):
+            log.warning("starting again", reason=str(error))
+            with suppress(DiskFailure):  # then its command says that it has died
+                self._directory.note_restart(str(error))
+            os._exit(EXIT_STATUS_RESTART)
+        log.critical("server failed", error=repr(error), exc_info=error)
+        os._exit(EXIT_STATUS_FAILURE)
+
+    # ----------------------------------------------------------------- callbacks
+
+    def _removed(self) -> None:
+        """Stop for good, because this server has applied its own removal."""
+        server_id = self._settings.server_id
+        self._end(REMOVED, removed_text(server_id, self._settings.directory))
+
+    def _gateway_down(self, gateway: int) -> None:
+        self._mailbox.forget(gateway)
+        self._assembly.executor.transactions.close_clients(gateway)
+        self._inbox.post(GatewayGone(gateway))
+
+    def _inform(self, request: Request) -> Reply:
+        if isinstance(request, requests.RaftInfo):
+            return raft_info(request, self._assembly.core, self._assembly.replica)
+        server_id, machine = self._settings.server_id, self._assembly.machine
+        if isinstance(request, requests.Restart):
+            log.info("an operator wants a restart")
+            self._restart_wanted.set()
+            return restarting(request, server_id)
+        return storage_info(request, machine, self._directory, self._assembly.fleet)
+
+
+def _left_text(server_id: int) -> str:
+    return removed_text(server_id, "the directory where it was")
+
+
+def _alive(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except ProcessLookupError:
+        return False
+    except PermissionError:
+        return True
+    return True

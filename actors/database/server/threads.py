@@ -1,0 +1,633 @@
+"""The log's thread and the state machine's thread of a server.
+
+They own what they work on, and take their tasks from a queue (``worker.py``). What they have to say
+goes back into the server loop's inbox.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Sequence
+from functools import partial
+from math import inf
+from typing import Any
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
+from rayft.actors.base.logs import log, new_thread
+from rayft.actors.database.execution.database import Databases
+from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
+from rayft.actors.database.rpc.repair_messages import RepairNote
+from rayft.actors.database.server.adoption import Adoption
+from rayft.actors.database.server.backlog import Backlog
+from rayft.actors.database.server.worker import NewWorker, Task, Worker
+from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.state_machine.witness import WitnessMachine
+from rayft.actors.database.storage.compaction import IDLE_SECONDS, Compaction
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.neighbour_files import NeighbourFiles
+from rayft.actors.database.storage.roots import Roots
+from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
+from rayft.actors.database.storage.wal import WriteAheadLog
+from rayft.actors.raft.errors import CodecError
+from rayft.actors.raft.messages import (
+    Entry,
+    Persisted,
+    SnapshotChunk,
+    SnapshotChunkRead,
+    SnapshotRefused,
+    SnapshotRestored,
+    SnapshotSaved,
+    SnapshotSkipped,
+)
+from rayft.actors.raft.ready import (
+    HardState,
+    RefusalReason,
+    SnapshotMark,
+    SnapshotWanted,
+    SoftState,
+)
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.index.vectors import VectorIndex
+
+__all__ = ["LogThread", "MachineThread", "Observer", "start_thread"]
+
+
+# The delay after the last append before the commit index is written by itself.
+NOTE_SECONDS = 0.1
+# A piece of an image for a server in quarantine: as large as Raft's own for snapshots.
+IMAGE_CHUNK_BYTES = 256 * 1024
+# After each piece of a snapshot its thread rests for so many times as long as the piece took, but
+# no longer than this: a snapshot takes four times as long, and writes beside it hardly longer.
+PAUSE = 3.0
+PAUSE_SECONDS_MAX = 0.5
+PIECE_SECONDS_MIN = 0.0005
+# After a checkpoint of so many bytes of log and blocks, freed memory is returned without delay.
+# Smaller ones come every few seconds, and each return visits all free pages of the heap.
+MUCH_FREED_BYTES = 4 * 2**20
+# How often to check whether HNSW indexes are worth saving, and the pause after a failure.
+NEIGHBOURS_SECONDS = 5.0
+NEIGHBOURS_RETRY_SECONDS = 600.0
+
+
+def start_thread(name: str, task: Task) -> None:
+    """Run ``task`` in a thread of its own, which ends with the process."""
+    new_thread(name, task).start()
+
+
+def _vector_indexes(databases: Databases, saved: set[int]) -> dict[int, list[VectorIndex]]:
+    """The vector indexes of open databases by number, and none for ``saved`` ones that are gone."""
+    found: dict[int, list[VectorIndex]] = {n: [] for n in saved if databases.get(n) is None}
+    for database in databases.open:
+        if database.record.number >= 0:  # not the base of a branch
+            indexes = database.head.schema.indexes.values()
+            vectors = [index for index in indexes if isinstance(index, VectorIndex)]
+            if vectors or database.record.number in saved:
+                found[database.record.number] = vectors
+    return found
+
+
+class LogThread:
+    """The log's thread: appends entries, and syncs once for all appends that are waiting.
+
+    It implements ``event_loop.Log``. The commit index is written with the next append, or by itself
+    after a pause. ``may_note`` says whether every release that may open this log can read that
+    index.
+    """
+
+    def __init__(
+        self,
+        wal: WriteAheadLog,
+        snapshots: SnapshotStore,
+        post: Callable[[Any], None],
+        install: Callable[[str, SnapshotMark], None],
+        on_failure: Callable[[BaseException], None],
+        *,
+        new_worker: NewWorker = Worker,
+        may_note: Callable[[], bool] = lambda: True,
+    ) -> None:
+        self._wal = wal
+        self._may_note = may_note
+        self._committed = 0  # set by the loop, read by this thread
+        self._last_index = 0
+        self._snapshots = snapshots
+        self._post = post
+        self._install = install
+        self._unsynced: list[int] = []
+        self._closing = threading.Lock()
+        self._worker = new_worker("log", on_failure, self._sync)
+
+    def start(self) -> None:
+        self._worker.start()
+
+    def stop(self) -> None:
+        """Stop the thread and close the log. Several threads may call this at once."""
+        self._worker.stop()
+        with self._closing:
+            self._wal.close()
+
+    def write(
+        self,
+        sequence: int,
+        hard_state: HardState | None,
+        reset: SnapshotMark | None,
+        entries: Sequence[Entry],
+    ) -> None:
+        def task() -> None:
+            if hard_state is not None or reset is not None or entries:
+                self._note_committed()
+                self._wal.append(hard_state, entries, reset)
+            if reset is not None or entries:
+                self._last_index = entries[-1].index if entries else 0
+            self._unsynced.append(sequence)
+
+        self._worker.submit(task)
+
+    def committed(self, index: int) -> None:
+        """Record the commit index for the next write, without waking the thread."""
+        self._committed = index
+
+    def _note_committed(self) -> bool:
+        return self._may_note() and self._wal.note_committed(self._committed)
+
+    def _sync(self) -> float:
+        """Sync after a batch of tasks. Returns the seconds after which to be called again, or 0."""
+        if not self._unsynced:
+            if self._note_committed():
+                self._wal.append(None, ())  # the operating system syncs it some time
+            return NOTE_SECONDS if self._committed < self._last_index else 0.0
+        self._wal.sync()
+        sequences, self._unsynced = self._unsynced, []
+        for sequence in sequences:
+            self._post(Persisted(sequence))
+        return NOTE_SECONDS
+
+    def receive_chunk(self, chunk: SnapshotChunk) -> None:
+        def task() -> None:
+            wanted = min(self._snapshots.receive(chunk.offset, chunk.data), chunk.total - 1)
+            if not chunk.last:
+                # The chunk that follows is asked for already, so a short skip would save nothing.
+                if wanted >= chunk.offset + 2 * len(chunk.data):
+                    self._post(SnapshotSkipped(chunk, wanted))
+                return
+            mark = SnapshotMark(chunk.index, chunk.snapshot_term)
+            # The term of the leader that sent it may not be durable yet.
+            self._wal.sync()
+            try:
+                name = self._snapshots.finish()
+            except DirectoryRefused as error:
+                log.warning("a snapshot from the leader is damaged", error=str(error))
+                self._post(SnapshotRefused(*mark))
+                return
+            self._install(name, mark)
+
+        self._worker.submit(task)
+
+    def read_chunk(self, wanted: SnapshotWanted) -> None:
+        def task() -> None:
+            name = self._snapshots.lend(wanted.peer, wanted.index, wanted.term)
+            if name is None:
+                return
+            index, term = mark_of(name)
+            offset = wanted.offset if (index, term) == (wanted.index, wanted.term) else 0
+            try:
+                data = self._snapshots.chunk(name, offset, wanted.max_bytes)
+                total = self._snapshots.size(name)
+            except (FileNotFoundError, CorruptionError):
+                return  # it was found to be of no use; the peer asks again
+            last = offset + len(data) == total
+            self._post(SnapshotChunkRead(wanted.peer, index, term, offset, data, last, total))
+
+        self._worker.submit(task)
+
+    def send_image(self, peer: int, wanted: ImageWanted, on_missing: Callable[[int], None]) -> None:
+        """Send a peer a chunk of a snapshot, or call ``on_missing`` if none is new enough."""
+
+        def task() -> None:
+            name = self._snapshots.lend(peer, wanted.index, wanted.term)
+            if name is None or mark_of(name)[0] < wanted.at_least:
+                on_missing(wanted.at_least)
+                return
+            index, term = mark_of(name)
+            offset = wanted.offset if (index, term) == (wanted.index, wanted.term) else 0
+            try:
+                data = self._snapshots.chunk(name, offset, IMAGE_CHUNK_BYTES)
+                total = self._snapshots.size(name)
+            except (FileNotFoundError, CorruptionError):
+                return  # as above
+            self._post(SendNote(peer, ImageChunk(index, term, offset, total, data)))
+
+        self._worker.submit(task)
+
+    def compact(self, keep_from: int) -> None:
+        self._worker.submit(lambda: self._wal.compact(keep_from))
+
+
+class Observer:
+    """Is told what the state machine's thread does (``repair/upkeep.py``). This one ignores it."""
+
+    def applied(self, entries: Sequence[Entry]) -> None: ...
+
+    def saved(self, index: int) -> None: ...
+
+    def restored(self, index: int) -> None: ...
+
+    def on_note(self, peer: int, note: RepairNote) -> None: ...
+
+    def on_unsavable(self, graph: int) -> None: ...
+
+    def holds_checkpoint(self, *, is_needed: bool) -> bool:
+        return False
+
+
+class MachineThread:
+    """The state machine's thread, which also takes and installs snapshots.
+
+    A snapshot is written by a thread of its own from a root, which costs nothing to take. What is
+    computed for it takes turns with everything else in the interpreter, so that thread pauses after
+    each piece for ``PAUSE`` times as long as the piece took (``pause`` does nothing by default).
+    """
+
+    def __init__(
+        self,
+        machine: StateMachine,
+        snapshots: SnapshotStore,
+        post: Callable[[Any], None],
+        on_failure: Callable[[BaseException], None],
+        *,
+        threshold: int,
+        snapshot_index: int,
+        new_worker: NewWorker = Worker,
+        spawn: Callable[[str, Task], None] = start_thread,
+        clock: Callable[[], float] = time.monotonic,
+        thread_time: Callable[[], float] = time.thread_time,
+        pause: Callable[[float], None] = lambda _: None,
+        server_id: int = 0,
+        neighbours: NeighbourFiles | None = None,
+    ) -> None:
+        self.machine = machine
+        self.observer = Observer()
+        self.saved_indexes = neighbours.saved if neighbours else None
+        self._neighbours = neighbours
+        self._neighbours_at = 0.0  # when to look whether one is worth saving; inf: one is saved
+        self._snapshots = snapshots
+        self._post = post
+        self._on_failure = on_failure
+        newest = snapshots.newest()
+        size = snapshots.size(newest) if newest is not None else 0
+        copies = isinstance(machine, WitnessMachine)
+        self._compaction = Compaction(threshold, snapshot_index, server_id, size, copies=copies)
+        self._last = threading.Event()  # the snapshot before the end is there, or not wanted
+        self._ending = False
+        self._saving = False
+        self._awaits_whole = False  # a snapshot is due, and the replica is amid a transaction
+        self._snapshot_did_not_fit = False  # the last snapshot that was due did not fit on the disk
+        self._wanted = 0  # somebody needs a snapshot of at least this index
+        self._needed = 0  # likewise, another server
+        self._is_owed = False  # a snapshot is wanted even if the log has not grown
+        self._spawn = spawn
+        self._clock = clock
+        self._thread_time = thread_time
+        self._pause = pause
+        self._has_image = newest is not None and not snapshots.meta(newest).is_checkpoint
+        self._applied_at = clock()
+        self._backlog = Backlog()
+        self._long_seconds = 0.0  # of long writes, which are counted as work already
+        self.is_short = False  # of memory: checkpoints come sooner, and do not pause
+        self.saved_count = 0
+        self.may_have_followers = True  # so the log keeps some entries behind a snapshot
+        self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
+        self._paused_seconds = 0.0  # in the snapshot that is being written
+        self._freed_bytes = 0  # by that snapshot, at least
+        self.worker = new_worker("machine", on_failure, self._turn)
+        databases = machine.replica.databases
+        self.adoption = Adoption(databases, snapshots.blocks, self.worker.submit, clock)
+
+    def start(self) -> None:
+        self.worker.start()
+
+    def stop(self) -> None:
+        self.worker.stop()
+
+    # ----------------------------------------------------------------- server.Machine
+
+    def apply(self, entries: Sequence[Entry]) -> None:
+        if not self.machine.may_put_off(entries):
+            self._backlog.close()
+            self.worker.submit(partial(self._apply, entries))
+            return
+        if (take := self._backlog.add(entries)) is not None:
+            self.worker.submit_later(lambda: self._apply(take()))
+        if not self.machine.may_put_off(()):  # a read has begun to wait just now
+            self.worker.submit(lambda: None)
+
+    def _apply(self, entries: Sequence[Entry]) -> None:
+        """Apply entries; singly while a snapshot waits for the end of a large transaction."""
+        done = 0
+        while done < len(entries):
+            some = entries[done : done + 1] if self._awaits_whole else entries[done:]
+            started, done = self._thread_time(), done + len(some)
+            self.machine.apply(some)
+            self._applied_at = self._clock()
+            self._compaction.work_seconds += self._thread_time() - started
+            self._compaction.applied(some)
+            self.observer.applied(some)
+            self._maybe_save()
+
+    def _turn(self) -> float:
+        """Let the state machine execute the waiting writes, and count their time."""
+        replica = self.machine.replica
+        started, version = self._thread_time(), replica.version
+        wait = self.machine.turn()
+        if replica.version != version:
+            self._compaction.work_seconds += self._thread_time() - started
+        return wait
+
+    def role_changed(self, state: SoftState) -> None:
+        self._backlog.close()
+        self.worker.submit(lambda: self.machine.role_changed(state))
+
+    def proposal_refused(self, token: int, reason: RefusalReason) -> None:
+        self.worker.submit(lambda: self.machine.proposal_refused(token, reason))
+
+    def reads_ready(self, reads: Sequence[tuple[int, int]]) -> None:
+        self.machine.reading.confirmed(reads)
+
+    def reads_failed(self, tokens: Sequence[int]) -> None:
+        self.machine.reading.refused(tokens)
+
+    def on_peer_note(self, peer: int, note: Note) -> None:
+        if isinstance(note, RepairNote):
+            self.worker.submit(partial(self.observer.on_note, peer, note))
+        else:
+            self.worker.submit(partial(self.machine.on_peer_note, peer, note))
+
+    # ----------------------------------------------------------------- snapshots
+
+    @property
+    def saving(self) -> bool:
+        """Whether a snapshot is being written."""
+        return self._saving
+
+    @property
+    def takes_snapshots(self) -> bool:
+        return self._compaction.is_enabled
+
+    @property
+    def snapshot_index(self) -> int:
+        return self._compaction.snapshot_index
+
+    def save_again(self) -> None:
+        """Take a checkpoint soon, if need be of an empty entry. In the state machine's thread."""
+        self._is_owed = True
+        self._maybe_save()
+
+    def limit_log(self, bytes_max: int, kept_bytes_max: int) -> None:
+        """Set the memory limits for the log. Call this in the state machine's thread."""
+        self._compaction.bytes_max, self._compaction.kept_bytes_max = bytes_max, kept_bytes_max
+        self._maybe_save()
+
+    def sweep(self, *, frees_memory: bool) -> None:
+        """Take a checkpoint if writes have ended, or if it ``frees_memory`` that is needed.
+
+        Call this in the state machine's thread.
+        """
+        compaction, long_seconds = (
+            self._compaction,
+            self.machine.writer.long_writes.processor_seconds,
+        )
+        compaction.work_seconds += long_seconds - self._long_seconds
+        self._long_seconds = long_seconds
+        is_idle = self._clock() - self._applied_at >= IDLE_SECONDS
+        compaction.is_in_burst &= not is_idle
+        if compaction.incremental and not self._saving:
+            is_time = self.is_short or is_idle
+            # The files of a dropped database are freed by the next checkpoint.
+            databases = self.machine.replica.databases
+            is_due = (
+                compaction.leaves_much
+                or databases.dropped_count > self._dropped_count
+                or len(databases.unsaved) > limits.OPEN_DATABASES_MIN  # so that they can be closed
+            )
+            if frees_memory or self._has_image or (is_time and is_due):
+                self._wanted = max(self._wanted, self.machine.replica.applied_index)
+        self._maybe_save()
+
+    def save_now(self, at_least: int) -> None:
+        """Take a snapshot now, unless there is one of log index ``at_least`` or later."""
+
+        def task() -> None:
+            self._wanted = self._needed = max(self._wanted, at_least)
+            self._maybe_save()
+
+        self.worker.submit(task)
+
+    def save_before_end(self, seconds: float) -> None:
+        """Take a last snapshot if a restart would have much to apply; wait up to ``seconds``.
+
+        Another thread calls this, and the server works on meanwhile.
+        """
+
+        def task() -> None:
+            self._ending = True
+            replays = not isinstance(self.machine, WitnessMachine)
+            # One entry behind a snapshot keeps a whole segment of the log, which each start reads.
+            frees_log = not self.may_have_followers and (self.saved_count or self._saving)
+            if self._compaction.leaves_much or frees_log:
+                self._wanted = self.machine.replica.applied_index
+                self._maybe_save()
+            if not (self._saving and replays):
+                self._last.set()
+
+        self.worker.submit(task)
+        if not self._last.wait(seconds):
+            log.warning("no time for a snapshot: the next start has to apply the log")
+
+    def _maybe_save(self) -> None:
+        replica, compaction = self.machine.replica, self._compaction
+        self._awaits_whole = False
+        compaction.incremental = (
+            replica.format >= formats.CHECKPOINTS
+            and self.machine.has_graph
+            and compaction.is_enabled
+        )
+        if replica.restore_parts.wants_checkpoint or (self._is_owed and not self._saving):
+            self._wanted = self._needed = max(self._wanted, replica.applied_index)
+            if self._is_owed and not compaction.lacks(replica.applied_index):
+                self.machine.ask_for_entry(replica.applied_index + 1)
+        wanted = self._wanted <= replica.applied_index and compaction.lacks(self._wanted)
+        if self._saving or not (wanted or self._compaction.due):
+            return
+        is_needed = compaction.is_overdue or self.is_short or compaction.lacks(self._needed)
+        if self.observer.holds_checkpoint(is_needed=is_needed):
+            return
+        if not self._snapshots.has_room():
+            if not self._snapshot_did_not_fit:
+                log.error("no snapshot is taken: the disk has no room for it")
+            self._snapshot_did_not_fit = True
+            return
+        self._snapshot_did_not_fit = False
+        if isinstance(self.machine, WitnessMachine):
+            self._saving, self._is_owed = True, False
+            self._freed_bytes = self._compaction.begin()
+            self.machine.fetch(max(self._compaction.halfway, self._wanted), self._fetched)
+            return
+        captured = self.machine.replica.capture()
+        if captured is None:
+            self._awaits_whole = True
+            return
+        self._saving, self._is_owed = True, False
+        self._freed_bytes = self._compaction.begin()
+        self._dropped_count = replica.databases.dropped_count
+        self._spawn("snapshot", partial(self._save, *captured))
+
+    def _save(self, meta: SnapshotMeta, roots: Roots) -> None:
+        """Write a snapshot. It runs in a thread of its own."""
+        try:
+            started, saved = self._clock(), self.saved_indexes
+            self._paused_seconds = 0.0
+            written = self._snapshots.write(meta, roots, self._new_rest(), saved)
+            seconds = round(self._clock() - started, 3)
+            self._compaction.cost_seconds = seconds - self._paused_seconds
+            sizes = {} if written is None else written.sizes()
+            log.info("snapshot saved", index=meta.index, seconds=seconds, **sizes)
+            if written is None:
+                self.worker.submit(partial(self._saved, meta))
+            else:
+                self._freed_bytes += written.new_bytes
+                reopened = self.adoption.reopen(roots, written)
+                done = partial(self._saved, meta, has_reopened=bool(reopened))
+                self.worker.submit(partial(self.adoption.begin, roots, written, reopened, done))
+        except NoDiskRoom:
+            self.worker.submit(partial(self._given_up, meta.index))
+        except CorruptionError as error:
+            log.error("no snapshot is taken", reason=error.message)
+            if isinstance(error, DamageError) and error.graph is not None:
+                self.worker.submit(partial(self.observer.on_unsavable, error.graph))
+            self.worker.submit(partial(self._given_up, 0))
+        except BaseException as error:
+            self._on_failure(error)
+
+    def _given_up(self, wanted: int) -> None:
+        """End a snapshot that has failed. One of index ``wanted`` is taken once there is room."""
+        self._saving, self._wanted = False, wanted
+        if self._ending:
+            self._last.set()
+
+    def _fetched(self, meta: SnapshotMeta | None) -> None:
+        if meta is None:  # Raft has brought another one
+            self._saving = False
+        else:
+            self._saved(meta)
+
+    def _new_rest(self) -> Callable[[], None]:
+        """The function that pauses after a piece of a snapshot, to leave time to other threads."""
+        begun = self._clock()
+
+        def rest() -> None:
+            nonlocal begun
+            worked = self._clock() - begun
+            if worked >= PIECE_SECONDS_MIN and not (self._ending or self.is_short):
+                self._pause(min(PAUSE * worked, PAUSE_SECONDS_MAX))
+                now = self._clock()
+                self._paused_seconds += now - begun - worked
+                begun = now
+
+        return rest
+
+    def _saved(self, meta: SnapshotMeta, *, has_reopened: bool = False) -> None:
+        self._saving, self._has_image = False, not meta.is_checkpoint
+        self.saved_count += 1
+        self.machine.replica.restore_parts.adopt(self._snapshots.blocks.base)
+        has_freed_much = has_reopened or self._freed_bytes >= MUCH_FREED_BYTES
+        if has_freed_much or self.is_short or self._has_image:
+            self.machine.executor.memory.freed()
+        newest = self._snapshots.newest()
+        self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
+        archiving, archived = self.machine.archiving, self.machine.replica.archived.index
+        if self._snapshots.blocks.frees_space:
+            archived = archiving.awaited_index
+        keep_from = self._compaction.keep_from(
+            meta.index,
+            self._snapshots.lent(),
+            archived,
+            frees_space=self._snapshots.blocks.frees_space or not self.may_have_followers,
+        )
+        if self._compaction.unarchived != archiving.lost:
+            archiving.lost = self._compaction.unarchived
+            log.error("dropped log entries that were not archived", archived=archiving.lost)
+        membership = meta.decoded_membership()
+        self._post(SnapshotSaved(meta.index, meta.term, keep_from, membership))
+        self.observer.saved(meta.index)
+        if self._ending:
+            self._maybe_save()  # the one that was under way may be older than what is wanted
+            if not self._saving:
+                self._last.set()
+
+    def save_neighbours(self) -> None:
+        """Save the HNSW indexes that have grown, in a thread of their own.
+
+        The files only make the next start faster, so a failure to save them is not fatal.
+        """
+        files = self._neighbours
+        if files is None or self._clock() < self._neighbours_at:
+            return
+        self._neighbours_at = self._clock() + NEIGHBOURS_SECONDS
+        indexes = _vector_indexes(self.machine.replica.databases, files.numbers())
+        due = {n: found for n, found in indexes.items() if files.of(n).due(found)}
+        if not due or not self.machine.has_graph:
+            return
+        self._neighbours_at = inf
+
+        def save() -> None:
+            wait = NEIGHBOURS_SECONDS
+            try:
+                for number, found in due.items():
+                    files.of(number).save(found)
+            except Exception as error:
+                log.warning("graphs of neighbours cannot be saved", reason=str(error))
+                wait = NEIGHBOURS_RETRY_SECONDS
+            self._neighbours_at = self._clock() + wait
+
+        self._spawn("neighbours", save)
+
+    def remove_saved_indexes(self, numbers: set[int]) -> bool:
+        """Remove the saved HNSW graphs of these databases, and of dropped ones.
+
+        Returns False, and removes none, while some are being saved.
+        """
+        files, databases = self._neighbours, self.machine.replica.databases
+        if files is not None and self._neighbours_at < inf:
+            for number in files.numbers():
+                if number in numbers or databases.get(number) is None:
+                    files.of(number).save(())
+        return self._neighbours_at < inf
+
+    def install(self, name: str, mark: SnapshotMark) -> None:
+        """Load a snapshot that has arrived from the leader, and take its state."""
+
+        def task() -> None:
+            replica, memory = self.machine.replica, self.machine.executor.memory
+            try:
+                if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
+                    raise Restart("its memory limit has no room for a snapshot beside its graph")
+                memory.expect_growth()
+                saved = self.saved_indexes
+                meta, roots = self._snapshots.read(name, saved, graphs=replica.loads_graphs)
+                membership = meta.decoded_membership()
+                replica.restore(meta, roots)
+            except (DirectoryRefused, CorruptionError, CodecError) as error:
+                log.warning("a snapshot from the leader cannot be loaded", error=str(error))
+                self._snapshots.remove(name)  # or the next start would begin from it
+                self._post(SnapshotRefused(*mark))
+                return
+            self.observer.restored(meta.index)
+            self.machine.restored()
+            self._has_image = not meta.is_checkpoint
+            self._compaction.at(meta.index, self._snapshots.size(name))
+            self._snapshots.remove_older(name)
+            log.info("snapshot installed", index=meta.index)
+            self._post(SnapshotRestored(meta.index, meta.term, membership))
+
+        self.worker.submit(task)

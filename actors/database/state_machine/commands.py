@@ -1,0 +1,171 @@
+"""Requests that change the replicated state otherwise than by transactions.
+
+They concern databases, users, functions and restores.
+
+The leader decides on a command from the committed state. So commands are executed one at a time:
+the next one waits until what the last one has proposed is committed. A command that needs long
+work leaves the queue while a reader thread does that, and is then executed again with the result.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from uuid import UUID
+
+from rayft.actors.base import formats
+from rayft.actors.database.databases.changes import (
+    AlterDatabase,
+    BranchChange,
+    Circumstances,
+    DatabaseChange,
+    ErasePast,
+    ResetDatabase,
+    decide,
+    decode_change,
+)
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.needs import privileges_for_databases
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import ChangeDatabases, Register, Restore, SetLanguage
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.entry import done, transaction_id
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.engine_changes import engine_change
+from rayft.actors.database.state_machine.forks.branching import Branching
+from rayft.actors.database.state_machine.forks.past_commands import PastCommands
+from rayft.actors.database.state_machine.forks.past_states import PastStates
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import DatabasesChanged
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.restore import Restorer
+from rayft.actors.database.state_machine.user_registry import users_change
+from rayft.bolt.packer import Packer
+
+__all__ = ["CommandQueue"]
+
+# Commands that wait; each takes a round of the log.
+WAITING_MAX = 256
+_UNCHANGED = Packer().pack("unchanged")
+
+
+class CommandQueue:
+    """The queue of requests that change databases, users or functions, or restore a backup.
+
+    It belongs to the state machine's thread.
+    """
+
+    def __init__(
+        self, replica: Replica, executor: Executor, writer: Writer, restorer: Restorer, host: Host
+    ) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._writer = writer
+        self._restorer = restorer
+        self._host = host
+        self.past_states = states = PastStates(replica, executor, host)
+        self._branching = Branching(replica, executor, writer, host, states, self._resume)
+        self._past = PastCommands(replica, executor, writer, states, self._resume)
+        # Each with what a reader thread has worked out for it, or None.
+        self._waiting: deque[tuple[RequestContext, object]] = deque()
+        self._proposed = 0  # the version that the last command has made
+
+    def submit(self, context: RequestContext) -> None:
+        if len(self._waiting) >= WAITING_MAX:
+            self._executor.reply(context, context.reply(Status.OVERLOADED))
+        else:
+            self._waiting.append((context, None))
+
+    def _resume(self, context: RequestContext, prepared: object) -> None:
+        self._waiting.appendleft((context, prepared))
+
+    def turn(self) -> None:
+        """Execute or refuse the commands that need not wait any longer."""
+        replica, executor = self._replica, self._executor
+        while self._waiting:
+            context, prepared = self._waiting.popleft()
+            if not replica.leads_in(context.request.term):
+                executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
+            elif context.deadline < executor.runtime.clock():
+                executor.reply(context, context.reply(Status.OVERLOADED))
+            elif replica.is_pending(self._proposed) or not self._writer.has_room():
+                self._resume(context, prepared)
+                return
+            elif (refusal := executor.rebind(context)) is not None:
+                executor.reply(context, refusal)
+            else:
+                try:
+                    self._execute(context, prepared)
+                except Exception as error:
+                    executor.fail(context, error)
+                self._proposed = replica.version
+
+    def sweep(self) -> None:
+        """Drop the branches and past states whose time is over, unless a command is on its way."""
+        replica, version = self._replica, self._replica.version
+        may_propose = self._writer.has_room() and not replica.is_pending(self._proposed)
+        if may_propose:
+            self._branching.drop_expired()
+        self._past.sweep(may_propose=may_propose and replica.version == version)
+        if replica.version != version:
+            self._proposed = replica.version
+
+    def _execute(self, context: RequestContext, prepared: object) -> None:
+        replica, executor, request = self._replica, self._executor, context.request
+        executor.guard.check(request)  # again, since it may have waited for its user's removal
+        if isinstance(request, Restore):
+            self._restorer.execute(context)
+            return
+        if isinstance(request, ChangeDatabases):
+            change = decode_change(request.change)
+            if isinstance(change, BranchChange):
+                self._branching.execute(context, change, self._circumstances(context), prepared)
+                return
+            record = replica.databases.directory.named(change.name)
+            for action in privileges_for_databases(change):
+                executor.guard.require(request, action, record)
+            if isinstance(change, ResetDatabase):
+                self._past.reset(context, change, prepared)
+            elif isinstance(change, ErasePast):
+                self._past.erase(context, change)
+            else:
+                self._change_databases(context, change)
+            return
+        if isinstance(request, SetLanguage) and context.database.record.number:
+            self._change_databases(
+                context, AlterDatabase(context.database.name, language=request.version)
+            )
+            return
+        if isinstance(request, (Register, SetLanguage)):
+            payload: bytes | None = engine_change(context, replica, executor.settings)
+        else:
+            payload = users_change(context, replica, executor.guard, self._host.new_id())
+        if not payload:
+            body = _UNCHANGED if payload is None else b""
+            executor.reply(context, context.reply(Status.DONE, replica.applied_index, body))
+        else:
+            self._writer.propose(payload, [done(context)])
+
+    def _circumstances(self, context: RequestContext) -> Circumstances:
+        executor = self._executor
+        return Circumstances(
+            str(UUID(self._host.new_id())),
+            int(executor.runtime.time_of_day() * 1000),
+            executor.settings.databases_max,
+            executor.guard.identity(context.request),
+        )
+
+    def _change_databases(self, context: RequestContext, change: DatabaseChange) -> None:
+        replica, executor = self._replica, self._executor
+        decided = decide(change, replica.databases.directory, self._circumstances(context))
+        if decided is None:
+            executor.reply(context, context.reply(Status.DONE, replica.applied_index, _UNCHANGED))
+            return
+        formats.require(formats.DATABASES, replica.format, "A change of databases")
+        creates = any(replica.databases.get(record.number) is None for record in decided.stored)
+        if self._writer.room.disk_refusal and creates and not decided.dropped:
+            raise no_room(self._writer.room.disk_refusal)
+        payload = log_commands.encode_databases(DatabasesChanged(decided, transaction_id(context)))
+        self._writer.turn()  # or a stream of such changes would hold up writes for good
+        self._writer.propose_directory(payload, [done(context)])

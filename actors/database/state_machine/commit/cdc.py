@@ -1,0 +1,153 @@
+"""Change data capture on the leader: it records before-images, and applies a followed database.
+
+While changes are captured, each transaction runs by itself, and not together with others like it.
+So each one has a write set, a user and a time of its own. What it touches is read from the graph
+before it, and travels with the write set through the log (``graph/storage/cdc/``). Followers
+only enter it.
+
+A database that follows another one applies that one's write sets as they are, in their order. Its
+change log is then the same, with the same identifiers. So its own newest identifier says how far it
+has come, and is written together with the changes.
+"""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from typing import Any
+
+from rayft.actors.base import formats
+from rayft.actors.database.databases.directory import SYSTEM
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import READ_ONLY, Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.rpc.dialects import DIALECTS, HANDLE_DIALECT
+from rayft.actors.database.rpc.requests import Begin, ChangeLog
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt.errors import BoltError
+from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.procedures.cdc_procedures import identifier
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.capture.change_capture import captured
+from rayft.graph.storage.cdc.change_log import OFF, LogSettings
+from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.values.temporal.values import date_time_of
+
+__all__ = ["ChangeStream"]
+
+# Write sets with their bytes, in the order in which they are applied.
+WriteSets = list[tuple[WriteSet, bytes]]
+
+_ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
+
+
+class ChangeStream:
+    """Captures changes, and reads followed ones. For the state machine's thread."""
+
+    def __init__(self, replica: Replica, executor: Executor, server_id: int) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._server_id = server_id
+
+    @staticmethod
+    def captures(database: Database) -> bool:
+        """Whether change data capture is on, so that each write must run by itself."""
+        return database.head.changes.mode != OFF
+
+    def capture(self, before: Root, write_set: WriteSet, author: RequestContext) -> None:
+        """Add the before-images and the metadata of a transaction or a merge to a write set."""
+        request, began_at = author.request, author.received
+        if (transaction := author.transaction) is not None:
+            request, began_at = transaction.request, transaction.began_at
+        runtime = self._executor.runtime
+        now = date_time_of(runtime.now())
+        began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
+        guard = self._executor.guard
+        mode = before.changes.mode
+        metadata = ChangeMetadata(
+            guard.name(request),
+            self._server_id,
+            mode,
+            began,
+            now,
+            _client_metadata(request) if isinstance(request, Begin) else {},
+            getattr(request, "client_address", ""),
+            getattr(request, "gateway_address", ""),
+            guard.impersonator(request) if self._replica.format >= formats.IDENTITIES else None,
+        )
+        format_4 = self._replica.format >= formats.CHANGE_METADATA
+        write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))
+
+    @staticmethod
+    def check_writable(database: Database) -> None:
+        """Raise ``GraphError`` if a database follows another one, and so takes no writes."""
+        source = database.head.changes.following
+        if source:
+            raise GraphError(
+                f"This database follows the one at {source}, and takes no other writes. Write "
+                "there; or end the following with 'memgraph_ha follow --take-over'. Nothing was "
+                "done.",
+                code=READ_ONLY,
+            )
+
+    # ----------------------------------------------------------------- requests
+
+    def write_sets_of(self, context: RequestContext) -> WriteSets:
+        """The write sets that a ``ChangeLog`` request asks for. Raises ``GraphError``."""
+        formats.require(formats.CHANGE_LOG, self._replica.format, "A change log")
+        wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
+        database = context.database
+        if "records" in wanted:
+            database.check_writable()
+            return self._follow(database, str(wanted["from"]), list(wanted["records"]))
+        if database.record is SYSTEM or wanted.get("source"):
+            database.check_writable()
+        log = database.head.changes
+        if "source" not in wanted:
+            self.check_writable(database)
+        settings = LogSettings(
+            str(wanted.get("mode", log.mode)),
+            str(wanted.get("source", log.following)),
+            int(wanted["branch"]),
+        )
+        if settings.following and settings.following != log.following:
+            database.check_without_branches("follow another database")
+            self._check_empty(database.head, bool(wanted.get("replace")))
+        write_set = WriteSet(log_settings=settings.encode())
+        return [(write_set, encode(write_set))]
+
+    @staticmethod
+    def _check_empty(root: Root, replace: bool) -> None:
+        if root.node_count and not replace:
+            raise GraphError(
+                f"This database has {root.node_count} nodes, which would be replaced by those of "
+                "the database to follow. To allow that, use --replace. Nothing was done.",
+                code=_ARGUMENT_ERROR,
+            )
+
+    @staticmethod
+    def _follow(database: Database, since: str, records: list[Any]) -> WriteSets:
+        """Decode the followed database's transactions, which must come right after ``since``."""
+        head, found = database.head, []
+        if not head.changes.following or identifier(head, head.changes.next - 1) != since:
+            raise GraphError(
+                "These changes do not come next here: they were applied before, or this database "
+                "does not follow another one. Nothing was done.",
+                code=_ARGUMENT_ERROR,
+            )
+        for record in records:
+            write_set = decode(record) if isinstance(record, bytes) else WriteSet()
+            if not write_set.capture or write_set.log_settings:
+                raise CorruptionError("this is no transaction of a change log")
+            found.append((write_set, record))
+        return found
+
+
+def _client_metadata(request: Begin) -> dict[str, Any]:
+    """Decode the client's transaction metadata. Malformed metadata is ignored."""
+    try:
+        return decode_parameters(request.metadata, HANDLE_DIALECT) if request.metadata else {}
+    except BoltError:
+        return {}

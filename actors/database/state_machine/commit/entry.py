@@ -1,0 +1,70 @@
+"""A log entry of transactions while the leader puts it together, and the answers that wait."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+
+from rayft.actors.database.execution.context import RequestContext, Stage
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.execution.scheduler import Replies
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.pipeline import Part
+from rayft.actors.database.state_machine.commit.staging import Staging
+from rayft.actors.database.state_machine.log_commands import Named, TransactionId
+
+__all__ = ["Answer", "DraftEntry", "done", "transaction_id"]
+
+# A request, and what makes its reply from the index at which its entry is committed.
+Answer = tuple[RequestContext, Callable[[int], Reply]]
+
+
+def done(context: RequestContext, status: Status = Status.DONE) -> Answer:
+    """Make the answer to a write that has only a status and the log index, and no rows."""
+    return context, partial(context.reply, status)
+
+
+def transaction_id(context: RequestContext) -> TransactionId:
+    """What the log records of a request, so that its gateway can ask for its outcome."""
+    return TransactionId(context.gateway, context.request.id, context.request.acknowledged)
+
+
+@dataclass(slots=True)
+class DraftEntry:
+    """The outcomes of one batch of requests."""
+
+    answers: list[Answer] = field(default_factory=list)
+    at_once: Replies = field(default_factory=list)  # that do not depend on the entry
+    afterwards: list[Task] = field(default_factory=list)  # to call when the entry is proposed
+    ids: list[TransactionId] = field(default_factory=list)
+    written: dict[Database, list[Part]] = field(default_factory=dict)
+    keys: dict[bytes, bool] = field(default_factory=dict)  # settled here: committed, or never
+
+    def encode(self, staging: Staging) -> bytes:
+        keys = [Named(key, committed) for key, committed in self.keys.items()]
+        encoded = [part.encoded for parts in self.written.values() for part in parts]
+        numbers = [db.record.number for db, parts in self.written.items() for _ in parts]
+        staged = bool(encoded) and staging.has_whole(encoded[0])
+        return log_commands.encode_transactions(self.ids, encoded, keys, numbers, staged=staged)
+
+    def fail(self, context: RequestContext, error: BaseException) -> None:
+        """Report an error with the entry, because what has caused it may not be committed yet."""
+        reply = failure(context.request, error)
+        # Its frames refer to it. That cycle would keep their graph until garbage is collected.
+        error.__traceback__ = None
+        self.answers.append((context, lambda _: reply))
+
+    def succeed(self, answer: Answer, *, repeated: bool = False) -> None:
+        context, _ = answer
+        self.answers.append(answer)
+        self.ids.append(transaction_id(context))
+        transaction = context.transaction
+        # A statement of many batches has no key, and can be terminated between them.
+        if transaction is not None and context.on_reply is None:
+            transaction.stage = Stage.EXECUTED
+            if transaction.idempotency_key and not repeated:
+                self.keys[context.database.scoped(transaction.idempotency_key)] = True

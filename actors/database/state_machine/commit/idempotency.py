@@ -1,0 +1,71 @@
+"""Of the transactions with one idempotency key, at most one is ever executed.
+
+A key is looked up in what is committed, in what is proposed, and in the entry that is being made.
+So it is decided here, once, in the order of the log, and followers only record it.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.results import reply_without_rows
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import Begin, Settle
+from rayft.actors.database.state_machine.commit.entry import DraftEntry, done
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.graph.errors import GraphError
+
+__all__ = ["NEVER", "is_repeated", "settle"]
+
+# The status code of a transaction that arrives after it was declared "not committed". Drivers do
+# not retry it.
+NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
+
+
+def is_repeated(context: RequestContext, key: bytes, replica: Replica, entry: DraftEntry) -> bool:
+    """Answer a transaction whose idempotency key is used already, and return whether it is.
+
+    Raises ``GraphError`` if the key was declared "not committed".
+    """
+    scoped = context.database.scoped(key)
+    committed = _outcome(scoped, replica, entry)
+    if committed is None:
+        return False
+    if not committed:
+        raise GraphError(
+            f"The outcome of transaction {key.decode('utf-8', 'replace')!r} was asked for "
+            "before the transaction arrived, and the answer was that it would never be "
+            "committed. Nothing of it was done. Run it with another rayft.transaction_id.",
+            code=NEVER,
+        )
+    _, reply = done(context)
+    if type(context.request) is Begin:
+        reply = partial(reply_without_rows, context, repeated=True)
+    if (found := replica.outcomes.names.find(scoped)) is not None:
+        entry.at_once.append((context, reply(found[0])))
+    else:  # the first one is on its way, and this one is done when that one is
+        entry.succeed((context, reply), repeated=True)
+    return True
+
+
+def settle(context: RequestContext, replica: Replica, entry: DraftEntry) -> None:
+    """Answer whether an idempotency key was committed. An unused key is ruled out for good."""
+    request = context.request_as(Settle)
+    key, table = context.database.scoped(request.idempotency_key), replica.outcomes.names
+    if (found := table.find(key)) is not None:
+        status = Status.DONE if found[1] else Status.ABSENT
+        entry.at_once.append((context, context.reply(status, found[0])))
+        return
+    committed = _outcome(key, replica, entry)
+    if committed is None and table.may_be_forgotten(request.since):
+        entry.at_once.append((context, context.reply(Status.FORGOTTEN)))
+        return
+    if committed is None:
+        entry.keys[key] = False
+    entry.answers.append(done(context, Status.DONE if committed else Status.ABSENT))
+
+
+def _outcome(key: bytes, replica: Replica, entry: DraftEntry) -> bool | None:
+    outcome = replica.key_outcome(key)
+    return entry.keys.get(key) if outcome is None else outcome

@@ -1,0 +1,355 @@
+"""Writes that take long, and so run beside the others instead of in front of them.
+
+Writes are executed one after the other on the head. One that outlasts its trial there
+(``execution/scheduler.py``) is undone, and becomes a *long write*. So do a change of the schema of
+a large graph, and the COMMIT of a large transaction. A long write runs in a reader thread, on a
+fork of the head:
+
+    queued      until no older long write that resembles it is left
+    running     other writes go on, unless they would disturb its read set (``graph/read_set.py``);
+                those are *held* until it has ended
+    finished    its fork catches up with the other writes, and becomes the head
+                (``graph/storage/branch.py``)
+
+Nothing that it has read has changed by then, so it is serializable at its place in the log.
+
+Among long writes the older one wins. One that has finished waits for older ones that it would
+disturb, and younger ones that it disturbs begin again. So the oldest always comes to its end, and
+nobody waits in a circle.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass, field
+from functools import partial
+from math import inf
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import timed_out
+from rayft.actors.database.execution.runtime import Task
+from rayft.graph.engine import Result, run_batch
+from rayft.graph.errors import GraphError
+from rayft.graph.gds.writing import is_blind, without_deleted_nodes
+from rayft.graph.read_set import ReadSet, read_set_of
+from rayft.graph.storage.branch import Branch
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.compaction import compact
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
+
+__all__ = ["Attempt", "LongWrite", "LongWrites"]
+
+# Statements of which it is remembered that they were long.
+REMEMBERED_MAX = 64
+# How often a reader thread applies what the head has taken meanwhile. The writer does the rest.
+CATCH_UP_ROUNDS = 8
+# To apply a step takes about as long as so many of its rows.
+ROWS_PER_STEP = 8
+
+
+@dataclass(slots=True, eq=False)
+class Attempt:
+    """One run of a long write. Its reader thread fills it in, and then hands it to the writer."""
+
+    start: Root
+    # What the head has taken since ``start``, and the branch lacks; None if that was too much.
+    missed: deque[WriteSet] | None = field(default_factory=deque)
+    missed_bytes: int = 0
+    missed_work: int = 0
+    finished: bool = False
+    has_had_turn: bool = False  # in the writer, after it has finished
+    error: Exception | None = None
+    result: Result | None = None  # of an autocommit statement
+    write_set: WriteSet = field(default_factory=WriteSet)
+    work: float = 0.0  # of applying the write set
+    encoded: bytes = b""
+    keys: ConflictKeys = field(default_factory=set)
+    unique: ConflictKeys = field(default_factory=set)
+    branch: Branch | None = None
+    disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
+
+    def catch_up(self) -> None:
+        """Apply the missed writes to the branch, unless the write set itself is less work."""
+        missed = self.missed
+        if missed is None or self.missed_work > self.work:
+            self.branch = None
+        elif self.branch is not None:
+            self.branch.catch_up([missed.popleft() for _ in range(len(missed))])
+
+    def leave_out_deleted(self, head: Root) -> None:
+        """Take the nodes that were deleted meanwhile out of an algorithm's result."""
+        remaining = without_deleted_nodes(self.write_set, head)
+        if remaining is not self.write_set:
+            self.write_set, self.encoded, self.branch = remaining, b"", None
+
+    def in_place_of(self, head: Root) -> Root | None:
+        """Return a root that is ``head`` with this write, or None if the caller must apply it."""
+        self.catch_up()
+        return None if self.branch is None else self.branch.in_place_of(head)
+
+
+@dataclass(slots=True, eq=False)
+class LongWrite:
+    """A request that runs beside other writes, through all its attempts."""
+
+    context: RequestContext
+    transaction: OpenTransaction
+    read_set: ReadSet
+    attempt: Attempt | None = None  # None while it is queued
+    attempts: int = 0
+    has_yielded: bool = False  # to the writes that waited when it had finished
+
+    @property
+    def finished(self) -> Attempt:
+        assert self.attempt is not None and self.attempt.finished, "it was ready"
+        return self.attempt
+
+    def is_disturbed_by(self, write_set: WriteSet) -> bool:
+        attempt = self.attempt
+        if attempt is None or (attempt.finished and attempt.error is not None):
+            return False
+        return self.read_set.is_disturbed_by(write_set, attempt.start)
+
+
+class LongWrites:
+    """The long writes of a leader, and the writes that they hold up.
+
+    It belongs to the state machine's thread, in which ``submit`` runs a task.
+    """
+
+    def __init__(self, executor: Executor, submit: Callable[[Task], None]) -> None:
+        self._executor = executor
+        self._submit = submit
+        self.writes: list[LongWrite] = []  # the oldest first
+        self.held: list[RequestContext] = []
+        self.processor_seconds = 0.0  # of all that have run without an error
+        self._was_long: dict[object, int] = {}  # by database and plan: the size of its request
+
+    # ----------------------------------------------------------------- which writes are long
+
+    def expects_long(self, context: RequestContext) -> bool:
+        """Whether an autocommit statement is expected to take long, and so skips its trial."""
+        prepared = context.prepared
+        assert prepared is not None, "the dispatcher has prepared it"
+        if prepared.kind == "schema":
+            return prepared.schema_command.action == "create" and _is_large(context.database)
+        if prepared.shape.analysed.uses_gds:
+            return True
+        size = self._was_long.get(_plan_key(context)) if self._was_long else None
+        return size is not None and 2 * context.request.size >= size
+
+    def is_long_commit(self, transaction: OpenTransaction) -> bool:
+        """Whether applying an explicit transaction's writes would hold up other writes."""
+        work, recording = transaction.work, transaction.recording
+        if work is None or recording is None:
+            return False
+        if recording.serializable:
+            return recording.only_gds_writes and not work.write_set.empty
+        if work.write_set.entity_changes is not None and not work.write_set.projections:
+            return len(work.write_set.steps) > limits.LONG_WRITE_ROWS_MIN
+        if work.write_set.has_schema:
+            return _is_large(transaction.database)
+        if work.write_set.projections or is_blind(work.write_set):
+            return True
+        return work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
+
+    def of(self, database: Database) -> list[LongWrite]:
+        """The long writes of one database. Those of different databases never meet."""
+        return [write for write in self.writes if write.context.database is database]
+
+    def add(self, context: RequestContext, attempts: int = 0) -> None:
+        """Queue a statement or a COMMIT as a long write. None of it may be on the head."""
+        transaction, prepared = context.transaction, context.prepared
+        assert transaction is not None, "all writes of clients belong to one"
+        transaction.stage = Stage.WAITING
+        # What a transaction has read does not matter at its COMMIT, which looks for conflicts.
+        read_set = ReadSet() if prepared is None else read_set_of(prepared)
+        self.writes.append(LongWrite(context, transaction, read_set, None, attempts))
+
+    def _remember(self, context: RequestContext, seconds: float) -> None:
+        """Record whether a plan's run took long, so that its next statement skips the trial."""
+        if context.prepared is not None:
+            self._was_long.pop(_plan_key(context), None)
+            if seconds > limits.TRIAL_SECONDS:
+                self._was_long[_plan_key(context)] = context.request.size
+            if len(self._was_long) > REMEMBERED_MAX:
+                del self._was_long[next(iter(self._was_long))]
+
+    # ----------------------------------------------------------------- other writes
+
+    def are_disturbed_by(self, database: Database, write_set: WriteSet) -> bool:
+        """Whether a write set would change the outcome of a long write, and so must wait."""
+        return any(write.is_disturbed_by(write_set) for write in self.of(database))
+
+    def hold(self, context: RequestContext) -> None:
+        """Hold back a write that is not on the head yet, until a long write has ended."""
+        if context.transaction is not None:
+            context.transaction.stage = Stage.WAITING
+        self.held.append(context)
+
+    def note(self, database: Database, write_set: WriteSet, size: int) -> None:
+        """Record a write set that was applied to the head, for the branches to catch up with."""
+        for write in self.of(database):
+            attempt = write.attempt
+            if attempt is None:
+                continue
+            attempt.missed_bytes += size
+            attempt.missed_work += _work(write_set)
+            if attempt.missed_bytes > limits.MISSED_BYTES_MAX:
+                attempt.missed = None
+            elif attempt.missed is not None:
+                attempt.missed.append(write_set)
+
+    def restart(self, database: Database, disturbing: WriteSet | None = None) -> None:
+        """Restart the long writes whose outcome ``disturbing`` may change, or all if it is None."""
+        for write in self.of(database):
+            if disturbing is None or write.is_disturbed_by(disturbing):
+                write.attempt = None
+
+    # ----------------------------------------------------------------- running
+
+    def start_queued(self) -> None:
+        """Begin the long writes whose turn it is, on the head as it is now."""
+        considered: dict[Database, list[LongWrite]] = {}
+        places = 2 * limits.LONG_WRITES_MAX  # so that one database cannot take them all
+        for write in self.writes:
+            older = considered.setdefault(write.context.database, [])
+            if not places or len(older) == limits.LONG_WRITES_MAX:
+                continue
+            if write.attempt is None and not any(
+                o.read_set.resembles(write.read_set) for o in older
+            ):
+                attempt = write.attempt = Attempt(write.context.database.head.fork())
+                write.attempts += 1
+                write.transaction.stage = Stage.RUNNING
+                self._executor.scheduler.long(partial(self._run, write, attempt), write.context)
+            older.append(write)
+            places -= 1
+
+    def _run(self, write: LongWrite, attempt: Attempt, context: RequestContext) -> None:
+        """Run one attempt of a long write on its branch, in a reader thread."""
+        runtime = self._executor.runtime
+        started, cpu = runtime.clock(), runtime.thread_time()
+        try:
+            root = self._execute(write, attempt)
+            if not attempt.write_set.empty:
+                attempt.encoded = encode(attempt.write_set)
+                attempt.work = inf if attempt.write_set.has_schema else _work(attempt.write_set)
+                # The head is not compacted meanwhile, and the next long write may begin at once.
+                if write.context.database.gains_by_compacting(root) and compact(root):
+                    self._executor.memory.freed()
+                attempt.branch = Branch(root, attempt.write_set)
+            for _ in range(CATCH_UP_ROUNDS):
+                attempt.catch_up()
+        except GraphError as error:
+            attempt.error = error.with_traceback(None)  # see ``DraftEntry.fail``
+        except Exception as error:
+            attempt.error = error
+        context.run_seconds += runtime.clock() - started
+        self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
+
+    def _execute(self, write: LongWrite, attempt: Attempt) -> Root:
+        context, transaction, executor = write.context, write.transaction, self._executor
+        root, recording = attempt.start.fork(), transaction.recording
+        if context.prepared is None:
+            transaction.check_not_aborted()
+            assert recording is not None, "a transaction is aborted before it is closed"
+            attempt.write_set = without_deleted_nodes(recording.work.write_set, root)
+            attempt.keys, attempt.unique = recording.written.joined()
+            root.apply(attempt.write_set)
+            return root
+        query_limits = executor.limits_of(
+            transaction, lambda: transaction.should_stop() or write.attempt is not attempt
+        )
+        outcome = run_batch(
+            context.database.engine,
+            root,
+            context.database.ids,
+            [(context.prepared, context.parameters)],
+            limits=query_limits,
+            **executor.surroundings(),
+        )
+        (result,) = outcome.results
+        if isinstance(result, GraphError):
+            raise result
+        attempt.result = result
+        if outcome.writes:
+            ((_, attempt.write_set),) = outcome.writes
+            attempt.keys = conflict_keys(attempt.write_set)
+            attempt.unique = unique_keys(attempt.start, attempt.write_set)
+        return outcome.root
+
+    def _finished(self, context: RequestContext, attempt: Attempt, seconds: float) -> None:
+        attempt.finished = True
+        if attempt.error is None:
+            self.processor_seconds += seconds
+            self._remember(context, seconds)
+
+    # ----------------------------------------------------------------- ending
+
+    def ready(self) -> LongWrite | None:
+        """The oldest long write that has finished, and need not wait for an older one."""
+        for write in self.writes:
+            attempt = write.attempt
+            if attempt is None or not attempt.finished:
+                continue
+            others = self.of(write.context.database)
+            older = others[: others.index(write)]
+            if attempt.error is not None or not any(self._waits(attempt, older)):
+                if is_blind(attempt.write_set) and write.context.database.is_available:
+                    attempt.leave_out_deleted(write.context.database.head)
+                return write
+        return None
+
+    @staticmethod
+    def _waits(attempt: Attempt, older: list[LongWrite]) -> Iterator[bool]:
+        """Yield for each older write whether the finished ``attempt`` would disturb it."""
+        for write in older:
+            if write.attempt is not None:
+                if write.attempt not in attempt.disturbs:
+                    attempt.disturbs[write.attempt] = write.is_disturbed_by(attempt.write_set)
+                yield attempt.disturbs[write.attempt]
+
+    def take_overdue(self, now: float) -> list[tuple[RequestContext, GraphError]]:
+        """Remove and return the long and held writes that are aborted or timed out, with errors."""
+        overdue = []
+        for context in [*self.held, *(write.context for write in self.writes)]:
+            transaction = context.transaction
+            assert transaction is not None, "all writes of clients belong to one"
+            if transaction.aborted is not None or transaction.deadline < now:
+                overdue.append((context, (transaction.aborted or timed_out)()))
+        self._drop({context for context, _ in overdue})
+        return overdue
+
+    def take_all(self) -> list[RequestContext]:
+        """Remove and return all long and held writes. None of them has had an effect."""
+        contexts = [*self.held, *(write.context for write in self.writes)]
+        self._drop(set(contexts))
+        return contexts
+
+    def _drop(self, contexts: set[RequestContext]) -> None:
+        for write in self.writes:
+            if write.context in contexts:
+                write.attempt = None  # which stops its thread
+        self.held = [context for context in self.held if context not in contexts]
+        self.writes = [write for write in self.writes if write.context not in contexts]
+
+
+def _is_large(database: Database) -> bool:
+    head = database.head
+    return head.node_count + head.relationship_count > limits.LONG_WRITE_ROWS_MIN
+
+
+def _plan_key(context: RequestContext) -> object:
+    assert context.prepared is not None, "the dispatcher has prepared it"
+    return context.database.record.number, context.prepared.plan_key
+
+
+def _work(write_set: WriteSet) -> int:
+    return write_set.rows + ROWS_PER_STEP * len(write_set.steps)

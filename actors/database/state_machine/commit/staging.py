@@ -1,0 +1,83 @@
+"""Large write sets that go into the log ahead of their transactions, a part at a time.
+
+No write can overtake an entry that is in the log, and a large one takes long to replicate. So while
+other clients write, the leader *stages* the write set of a finished long write: it proposes a part,
+with the writes that wait, and the next part when those are committed. The transaction's own entry
+is then small, and says that its write set is what was staged (``log_commands.py``).
+
+Staged bytes mean nothing by themselves. A part at offset 0 replaces them, and the first entry of a
+new leader discards them. No snapshot is taken while there are any, so every replica that applies
+the transaction has applied all of its parts.
+"""
+
+from __future__ import annotations
+
+from rayft.actors.base import limits
+from rayft.actors.database.state_machine.commit.long_writes import Attempt
+from rayft.actors.database.state_machine.log_commands import StagedPart
+from rayft.graph.errors import CorruptionError
+
+__all__ = ["StagedBytes", "Staging"]
+
+
+class StagedBytes:
+    """The parts that a replica has applied. The first one began behind the log index ``after``."""
+
+    def __init__(self) -> None:
+        self.size = self.after = 0
+        self._parts: list[memoryview] = []
+
+    def add(self, part: StagedPart, after: int) -> None:
+        """Keep a part whose entries begin behind the log index ``after``."""
+        if not part.offset:
+            self.clear()
+            self.after = after
+        self._expect(part.offset)
+        self._parts.append(part.data)
+        self.size += len(part.data)
+
+    def take(self, size: int) -> bytes:
+        """Remove and return the write set, which must have ``size`` bytes."""
+        self._expect(size)
+        parts = self._parts
+        self.clear()
+        return b"".join(parts)
+
+    def clear(self) -> None:
+        self.size, self._parts = 0, []
+
+    def _expect(self, size: int) -> None:
+        if size != self.size:
+            raise CorruptionError(
+                f"a log entry is damaged: it needs {size} bytes of a large transaction before it, "
+                f"and there are {self.size}"
+            )
+
+
+class Staging:
+    """How much of which attempt's write set the leader has proposed."""
+
+    def __init__(self) -> None:
+        self.attempt: Attempt | None = None
+        self._encoded = b""
+        self._offset = 0
+
+    def begin(self, attempt: Attempt) -> None:
+        self.attempt, self._encoded, self._offset = attempt, attempt.encoded, 0
+
+    def end(self) -> None:
+        self.attempt, self._encoded, self._offset = None, b"", 0
+
+    def lacks_parts_of(self, attempt: Attempt) -> bool:
+        """Whether the attempt's write set is being staged, and a part is still to be proposed."""
+        return attempt.encoded is self._encoded and self._offset < len(self._encoded)
+
+    def next_part(self) -> StagedPart:
+        """The part to propose now."""
+        start = self._offset
+        self._offset = min(start + limits.STAGED_PART_BYTES, len(self._encoded))
+        return StagedPart(start, memoryview(self._encoded)[start : self._offset])
+
+    def has_whole(self, encoded: bytes) -> bool:
+        """Whether all parts of this very write set have been proposed."""
+        return encoded is self._encoded and self._offset == len(encoded)

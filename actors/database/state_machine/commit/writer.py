@@ -1,0 +1,408 @@
+"""The leader's writes: executed on the head in batches, proposed, and answered when committed.
+
+COMMITs and autocommit writes wait in one queue. Whenever no batch is under way, all that wait are
+executed in their order and proposed as one log entry. So batches grow with the load: one entry, one
+sync and one message serve many transactions. A transaction that fails is answered with its batch,
+too, because what made it fail may not be committed yet.
+
+A batch may have writes of any databases, and executes them database by database. While the queue is
+longer than a batch, the writes of other databases go before those of the busy ones. No batch is
+executed while a change of the directory is on its way, so none can follow its database's end.
+
+A write that takes long leaves the queue, and comes back when it has run beside the others
+(``long_writes.py``). If it has many bytes, the writes that wait by then go before it, in
+an entry of their own. If it has some megabytes, others go on between its parts (``staging.py``).
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import partial
+from math import inf
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.execution.scheduler import Replies
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.cdc import ChangeStream
+from rayft.actors.database.state_machine.commit.entry import Answer, DraftEntry
+from rayft.actors.database.state_machine.commit.intake import Intake
+from rayft.actors.database.state_machine.commit.long_writes import Attempt, LongWrite, LongWrites
+from rayft.actors.database.state_machine.commit.pipeline import Pipeline, Write, check_size
+from rayft.actors.database.state_machine.commit.staging import Staging
+from rayft.actors.database.state_machine.events import Proposal
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import StagedPart
+from rayft.actors.database.state_machine.replica import Replica, Speculation
+from rayft.actors.database.state_machine.room_watch import RoomWatch
+from rayft.actors.raft.ready import RefusalReason, Role
+from rayft.graph.errors import (
+    CorruptionError,
+    GraphError,
+)
+
+__all__ = ["Writer"]
+
+
+class Writer:
+    """Queues, executes and proposes the leader's writes.
+
+    It belongs to the state machine's thread; only ``submit`` may be called by others.
+    """
+
+    def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._host = host
+        self._clock = executor.runtime.clock
+        self._changes = ChangeStream(replica, executor, host.server_id)
+        self._mutex = threading.Lock()
+        self.waiting: deque[RequestContext] = deque()
+        self.waiting_bytes = 0
+        self.long_writes = LongWrites(executor, host.submit)
+        self._released = 0  # so many at the front of ``waiting`` were held by a long write
+        self._busy: Collection[Database] = ()  # those that had much of the last batch
+        self._ahead = 0  # so many at the front of ``waiting`` have overtaken the busy databases
+        self._directory_version = 0  # of the last proposal that changes the directory
+        self.room = RoomWatch(replica, host, executor.memory, self._clock)
+        self._generation = 0  # see ``Proposal``
+        self._committed_at = -inf
+        self._staging = Staging()
+        self._others_at = -inf  # when a batch without a long write was last proposed
+        self._after: deque[tuple[int, Task]] = deque()  # each waits for the proposal of a version
+        executor.refresher.after_pending = lambda task: host.submit(partial(self._defer, task))
+
+    # ----------------------------------------------------------------- the queue
+
+    @property
+    def waiting_count(self) -> int:
+        """How many writes are in the queue, or wait for a long write. Any thread may ask."""
+        queued = [write for write in self.long_writes.writes if write.attempt is None]
+        return len(self.waiting) + len(self.long_writes.held) + len(queued)
+
+    def submit(self, contexts: Iterable[RequestContext], *, admitted: bool = False) -> None:
+        """Queue writes, from any thread. Those beyond the limits are refused, unless ``admitted``.
+
+        So neither the state machine nor the server loop has any work with an overload.
+        """
+        refused = []
+        with self._mutex:
+            for context in contexts:
+                size = self.waiting_bytes + context.request.size
+                overtakes = bool(self._busy) and context.database not in self._busy
+                factor = 1 + overtakes
+                full = len(self.waiting) >= factor * limits.WAITING_WRITES_MAX or (
+                    self.waiting_bytes and size > factor * limits.WAITING_WRITES_BYTES_MAX
+                )
+                if full and not admitted:
+                    refused.append(context)
+                    continue
+                self.waiting.insert(self._ahead if overtakes else len(self.waiting), context)
+                self._ahead += overtakes
+                self.waiting_bytes = size
+        self._refuse(refused, Status.OVERLOADED)
+        self._host.submit(lambda: None)
+
+    def _resubmit(self, context: RequestContext) -> None:
+        self.submit([context], admitted=True)
+
+    def _defer(self, task: Task) -> None:
+        self._after.append((self._replica.version, task))
+
+    def turn(self) -> float:
+        """Execute and propose the waiting writes, as far as more batches may be in flight.
+
+        Returns the seconds after which to call it again, or 0 if only an event can bring work.
+        """
+        while self._after and not self._replica.is_pending(self._after[0][0]):
+            self._after.popleft()[1]()
+        if self._replica.soft_state.role is not Role.LEADER:
+            self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+        long_writes, delay = self.long_writes, 0.0
+        while True:
+            finished = long_writes.ready() if long_writes.writes else None
+            if not ((finished or self.waiting) and self.has_room()) or self.changes_directory:
+                break
+            # A batch costs the same messages and syncs however small it is. So the next one gathers
+            # while one is under way, unless it is large already.
+            gathers = self._replica.pending and len(self.waiting) < limits.OVERLAPPING_BATCH_MIN
+            if gathers and not (finished and finished.has_yielded):
+                break
+            if finished is None:
+                if delay := self._group_commit_delay():
+                    break
+            elif self._is_to_stage(finished):
+                if self.waiting:
+                    self._execute(self._next_batch())
+                self.propose(log_commands.encode_part(self._staging.next_part()))
+                continue
+            elif self.waiting and not finished.has_yielded and _is_large(finished):
+                finished.has_yielded, finished = True, None
+            else:
+                long_writes.writes.remove(finished)
+                self._release()
+            self._execute(self._next_batch(), finished)
+        # What one long write has held goes before the next one, or it might never have its turn.
+        if long_writes.writes and not (self._released and self.waiting):
+            long_writes.start_queued()
+        return delay
+
+    def _next_batch(self) -> list[RequestContext]:
+        """Take the writes of one batch from the queue."""
+        with self._mutex:
+            count = min(len(self.waiting), limits.WRITE_BATCH_MAX)
+            contexts = [self.waiting.popleft() for _ in range(count)]
+            self.waiting_bytes -= sum([context.request.size for context in contexts])
+            self._ahead, self._busy = max(self._ahead - count, 0), _busy_databases(contexts)
+        self._released = max(self._released - count, 0)
+        return contexts
+
+    def _is_to_stage(self, write: LongWrite) -> bool:
+        """Whether a part of a finished write is to be proposed next. The first call decides."""
+        attempt = write.finished
+        if not attempt.has_had_turn:
+            attempt.has_had_turn = True
+            if self._gains_by_staging(write.context.database, attempt):
+                self._staging.begin(attempt)
+        return self._staging.lacks_parts_of(attempt)
+
+    def _gains_by_staging(self, database: Database, attempt: Attempt) -> bool:
+        """Whether others would wait for a write set, which the log will take as it is encoded."""
+        size = len(attempt.encoded)
+        has_others = self.waiting or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
+        if not has_others or size <= 2 * limits.STAGED_PART_BYTES:
+            return False
+        if self._replica.format < formats.STAGED_WRITES or self.room.disk_refusal:
+            return False
+        if attempt.error is not None or not database.is_open or self._changes.captures(database):
+            return False
+        try:
+            check_size(size)
+            self.room.check(database, attempt.write_set, size)
+        except GraphError:
+            return False  # it is refused when it is executed
+        return True
+
+    def _discard_staged(self) -> None:
+        """Have the servers discard parts whose write cannot go on, since they hold up snapshots."""
+        ready = self.long_writes.ready()
+        if ready is None or ready.attempt is not self._staging.attempt:
+            self._staging.end()
+            if self._replica.staged.size and self.has_room():
+                self.propose(log_commands.encode_part(StagedPart(0, memoryview(b""))))
+
+    def _group_commit_delay(self) -> float:
+        """For how many seconds the waiting writes are to wait for further ones; 0 for none.
+
+        Among many reads, writes come one by one, and a batch for each would cost more than the
+        writes themselves. Transactions that wait for a lock cannot join the batch.
+        """
+        writes, now, locks = len(self.waiting), self._clock(), self.waiting[0].database.locks
+        wanted = writes + locks.waiting + limits.GROUP_COMMIT_SIBLINGS_MIN
+        since = now - limits.GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX
+        if writes < limits.GROUP_COMMIT_WRITES and self._executor.transactions.have_begun(
+            wanted, since
+        ):
+            return max(self.waiting[0].received + limits.GROUP_COMMIT_SECONDS_MAX - now, 0.0)
+        return 0.0
+
+    def _release(self) -> None:
+        """Put the writes that were held at the front of the queue, since a long write has ended."""
+        held, self.long_writes.held = self.long_writes.held, []
+        with self._mutex:
+            self.waiting.extendleft(reversed(held))
+            self.waiting_bytes += sum([context.request.size for context in held])
+        self._released += len(held)
+
+    def sweep(self, now: float) -> None:
+        """Refuse the writes that wait for a majority which does not answer, or for too long."""
+        if overdue := self.long_writes.take_overdue(now):
+            self._executor.reply_all([(c, failure(c.request, error)) for c, error in overdue])
+            self._release()
+        self._discard_staged()
+        if self.is_late():
+            self._refuse(self._take(lambda _: True), Status.OVERLOADED)
+        elif not self._replica.leading_term:  # a new leader cannot commit its first entry
+            self._refuse(self._take(lambda context: context.deadline < now), Status.NOT_LEADER)
+
+    def _take(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
+        if not self.waiting:
+            return []
+        with self._mutex:
+            taken = list(filter(chosen, self.waiting))
+            self.waiting = deque(context for context in self.waiting if not chosen(context))
+            self.waiting_bytes -= sum([context.request.size for context in taken])
+        return taken
+
+    def _refuse(self, contexts: Sequence[RequestContext], status: Status) -> None:
+        if contexts:
+            term = self._replica.soft_state.term
+            self._executor.reply_all([(c, c.reply(status, term)) for c in contexts])
+
+    # ----------------------------------------------------------------- executing
+
+    def _execute(self, contexts: list[RequestContext], finished: LongWrite | None = None) -> None:
+        batch = DraftEntry()
+        everything = contexts if finished is None else [finished.context, *contexts]
+        for database, group in self._by_database(everything, batch).items():
+            try:
+                self._replica.take_lead(database)
+            except CorruptionError as error:  # a graph that cannot be opened stops no other one
+                batch.at_once += [(context, failure(context.request, error)) for context in group]
+                continue
+            pipeline = self._pipeline(database)
+            batch.written[database] = pipeline.entered
+            Intake(
+                pipeline,
+                batch,
+                self._replica,
+                self._executor,
+                self._changes,
+                self.long_writes,
+                self._resubmit,
+            ).take(group, finished)
+        if batch.answers:
+            written = [database for database in batch.written if not database.dropped]
+            self.propose(batch.encode(self._staging), batch.answers, batch, written)
+            if finished is None:
+                self._others_at = self._clock()
+        if finished is not None and finished.attempt is self._staging.attempt:
+            self._staging.end()
+        self._executor.reply_all(batch.at_once)
+        for task in batch.afterwards:
+            task()
+
+    def _by_database(
+        self, contexts: list[RequestContext], batch: DraftEntry
+    ) -> dict[Database, list[RequestContext]]:
+        """Sort requests by their databases, which are final from now on. Refuse the others."""
+        groups: dict[Database, list[RequestContext]] = {}
+        replica, rebind = self._replica, self._executor.rebind
+        for context in contexts:
+            if context.request.term != replica.leading_term:
+                term = replica.soft_state.term
+                batch.at_once.append((context, context.reply(Status.NOT_LEADER, term)))
+            elif (refusal := rebind(context)) is not None:
+                batch.at_once.append((context, refusal))
+            else:
+                context.bound_in = None
+                groups.setdefault(context.database, []).append(context)
+        return groups
+
+    def _pipeline(self, database: Database) -> Pipeline:
+        return Pipeline(database, self._replica, self._changes, self.room, self.long_writes)
+
+    def commit_alone(self, database: Database, write: Write) -> list[bytes]:
+        """Enter a write that has a log entry of its own, and return the bytes of its write sets.
+
+        The caller must propose them at once. Raises ``GraphError``.
+        """
+        self._pipeline(database).commit(write)
+        return [part.encoded for part in write.parts]
+
+    # ----------------------------------------------------------------- the log
+
+    def has_room(self) -> bool:
+        """Whether this server leads, and may propose another entry now."""
+        room = len(self._replica.pending) < limits.SPECULATIONS_MAX
+        return bool(self._replica.leading_term) and room and not self.is_late()
+
+    def is_late(self) -> bool:
+        """Whether a proposal has waited for its majority for too long."""
+        pending, timeout = self._replica.pending, self._host.replication_timeout_s
+        return bool(pending) and self._clock() - pending[0].proposed_at > timeout
+
+    @property
+    def changes_directory(self) -> bool:
+        """Whether a change of the directory is proposed, and not committed yet."""
+        return bool(self._replica.pending) and self._replica.is_pending(self._directory_version)
+
+    def extend_log(self, index: int) -> None:
+        """Propose an empty entry if the log would otherwise end just before ``index``."""
+        replica = self._replica
+        is_needed = replica.applied_index + 1 == index and not replica.pending
+        if is_needed and self.has_room() and self.room.has_disk_reserve():
+            self.propose(log_commands.encode_transactions((), ()))
+
+    def propose_directory(
+        self, payload: bytes, answers: Sequence[Answer], written: Iterable[Database] = ()
+    ) -> None:
+        """Propose a change of the directory, and hold all writes until it is committed."""
+        self.propose(payload, answers, written=written)
+        self._directory_version, self._busy = self._replica.version, ()
+
+    def propose(
+        self,
+        payload: bytes,
+        answers: Sequence[Answer] = (),
+        batch: DraftEntry | None = None,
+        written: Iterable[Database] = (),
+    ) -> None:
+        """Propose a command whose effects the heads of the ``written`` databases have.
+
+        ``answers`` are sent once it commits.
+        """
+        replica, now = self._replica, self._clock()
+        ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
+        version = replica.speculate(payload, now, answers, ids, keys, written)
+        timed = replica.format >= formats.TIMED_ENTRIES
+        time_ms = int(self._executor.runtime.time_of_day() * 1000) if timed else 0
+        entries = log_commands.split(payload, time_ms)
+        in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
+        self._host.post(
+            Proposal(version, replica.leading_term, self._generation, entries, in_stream)
+        )
+
+    def committed(self, speculation: Speculation, index: int) -> Replies:
+        """The replies to the requests of a proposal that is committed at ``index``."""
+        self._committed_at = self._clock()
+        return [(context, reply(index)) for context, reply in speculation.answers]
+
+    def refused(self, version: int, reason: RefusalReason) -> None:
+        """Undo a proposal that was not appended, and all later ones, which build on it."""
+        self._generation += 1
+        self._staging.end()
+        status = Status.OVERLOADED if reason is RefusalReason.OVERLOADED else Status.NOT_LEADER
+        undone = self._replica.take_back(version)
+        self._refuse(_contexts(undone), status)
+        for database in {database for speculation in undone for database in speculation.views}:
+            self.long_writes.restart(database)
+
+    def stop_leading(self) -> None:
+        """Drop the pending proposals unanswered: only the next leader can tell their outcome."""
+        self._generation += 1
+        self._staging.end()
+        transactions = self._executor.transactions
+        dropped = self._replica.follow()
+        log.info("lost the leadership", unknown_batches=len(dropped))
+        transactions.close_writers()
+        for context in _contexts(dropped):
+            if context.transaction is not None:
+                transactions.close(context.transaction)
+        self._refuse(self.long_writes.take_all(), Status.NOT_LEADER)
+        self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
+
+
+def _busy_databases(contexts: list[RequestContext]) -> Collection[Database]:
+    """The databases that have a large part of a batch."""
+    least = limits.WRITE_BATCH_MAX // limits.BUSY_DATABASE_PARTS
+    if len(contexts) < least:
+        return ()
+    counts = Counter([context.database for context in contexts])
+    return {database for database, count in counts.items() if count >= least}
+
+
+def _is_large(write: LongWrite) -> bool:
+    return len(write.finished.encoded) > log_commands.FRAGMENT_BYTES
+
+
+def _contexts(speculations: Iterable[Speculation]) -> list[RequestContext]:
+    return [context for speculation in speculations for context, _ in speculation.answers]

@@ -1,0 +1,146 @@
+"""Reading the committed log from some index on: for archives, and for whoever follows changes.
+
+Put ``EntriesAsked`` into the server loop's inbox. It is answered with the committed entries behind
+an index, as they lie in this server's memory: nothing is read from the disk or copied. Every server
+can answer, and all have the same entries at the same indexes. So a reader that goes on at another
+server misses nothing and gets nothing twice. Entries that a snapshot has made superfluous are gone
+after a while (``storage/compaction.py``); the answer then says where the log begins.
+
+``CommandAssembler`` makes commands of entries again, each with its index and the time at which its
+leader proposed it. ``log_commands.decode`` says what is in one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from rayft.actors.base import limits
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.raft.log import RaftLog
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Restored, SnapshotMark
+
+__all__ = [
+    "Command",
+    "CommandAssembler",
+    "EntriesAsked",
+    "EntriesFound",
+    "find_entries",
+    "unarchived_log",
+    "whole_count",
+]
+
+ENTRIES_MAX = 100_000
+
+
+@dataclass(frozen=True, slots=True)
+class EntriesFound:
+    """The answer to ``EntriesAsked``. ``entries`` is None if that part of the log was compacted."""
+
+    entries: tuple[Entry, ...] | None
+    committed: int  # the newest index that is known to be committed
+    begin: int  # a reader may begin behind this index: it is the newest at which a command ends
+    first_fragment: Entry | None = None  # of the command that the entries go on with, if any
+
+
+@dataclass(frozen=True, slots=True)
+class EntriesAsked:
+    """An event that asks the server loop for the committed entries after index ``after``.
+
+    The answer has as many as fit into ``bytes_max``, but at least one. ``answer`` is called in the
+    loop, so it must not wait or compute.
+    """
+
+    after: int
+    bytes_max: int
+    answer: Callable[[EntriesFound], None]
+
+
+def unarchived_log(stored: Sequence[Entry], archived: int, mark: SnapshotMark) -> RaftLog | None:
+    """The stored entries after index ``archived``, up to the snapshot that a server starts from.
+
+    The Raft core's log begins at that snapshot, but an archive still needs these entries. The
+    result is None if there are none or too many, or if they do not lead to the snapshot.
+    """
+    if not 0 < archived < mark.index:
+        return None
+    entries = tuple(entry for entry in stored if archived < entry.index <= mark.index)
+    if len(entries) < mark.index - archived or entries[-1].term != mark.term:
+        return None
+    if sum(len(entry.data) for entry in entries) > limits.LOG_UNARCHIVED_BYTES_MAX:
+        return None
+    base = SnapshotMark(archived, 0)
+    return RaftLog(Restored(snapshot=base, entries=entries, committed=mark.index))
+
+
+def find_entries(
+    log: RaftLog, asked: EntriesAsked, unarchived: RaftLog | None = None
+) -> EntriesFound:
+    """Look up the committed entries that an ``EntriesAsked`` event asks for."""
+    committed = log.commit_index
+    entries: tuple[Entry, ...] | None = None
+    first_fragment = None
+    if asked.after >= committed:  # this server may not have heard yet what another one has said
+        entries = ()
+    elif asked.after >= log.base_index:
+        entries = log.slice(asked.after + 1, committed, asked.bytes_max, ENTRIES_MAX)
+        if (end := _last_end(log, asked.after)) < asked.after:
+            first_fragment = log.entry(end + 1)
+    elif unarchived is not None and asked.after < unarchived.last_index:
+        found = find_entries(unarchived, asked)
+        entries, first_fragment = found.entries, found.first_fragment
+    return EntriesFound(entries, committed, _last_end(log, committed), first_fragment)
+
+
+def _last_end(log: RaftLog, index: int) -> int:
+    """The newest index up to ``index`` that is not in the middle of a command."""
+    while index > log.base_index and log.entry(index).kind == EntryKind.FRAGMENT:
+        index -= 1
+    return index
+
+
+def whole_count(entries: Iterable[Entry]) -> int:
+    """How many of the first entries leave no fragments and no staged bytes for later ones."""
+    count, amid, staged = 0, False, False
+    for place, entry in enumerate(entries, 1):
+        if entry.kind == EntryKind.NOOP:
+            amid = staged = False
+        elif entry.kind != EntryKind.CONFIG:
+            staged = staged if amid else log_commands.leaves_staged(entry.data, before=staged)
+            amid = entry.kind == EntryKind.FRAGMENT
+        if not (amid or staged):
+            count = place
+    return count
+
+
+@dataclass(frozen=True, slots=True)
+class Command:
+    """A committed command, reassembled from its entries.
+
+    ``log_commands.decode`` reads ``payload``. ``time_ms`` counts from 1970, and is 0 if unknown.
+    """
+
+    index: int
+    term: int
+    time_ms: int
+    payload: bytes
+
+
+class CommandAssembler:
+    """Puts commands together from consecutive entries, which may come a few at a time."""
+
+    def __init__(self) -> None:
+        self._fragments: list[bytes] = []
+
+    def of(self, entries: Iterable[Entry]) -> Iterator[Command]:
+        """Yield the commands whose last entry is among ``entries``."""
+        for entry in entries:
+            if entry.kind == EntryKind.FRAGMENT:
+                self._fragments.append(entry.data)
+            elif entry.kind == EntryKind.NOOP:
+                self._fragments.clear()  # what a lost leader left unfinished
+            elif entry.kind == EntryKind.COMMAND:
+                payload, time_ms = log_commands.join([*self._fragments, entry.data])
+                self._fragments.clear()
+                yield Command(entry.index, entry.term, time_ms, payload)

@@ -1,0 +1,259 @@
+"""Detects divergence: servers compare digests of their graphs at the same log index.
+
+Raft makes the logs equal; that equal logs make equal graphs is our own promise, and memory, disks
+and code can break it. So from time to time all servers compare, through the log:
+
+1. The leader proposes ``DigestAsked``. Where that entry is applied, at index I, every server keeps
+   the roots of the databases that it names, which costs nothing, and takes their digest in a reader
+   thread.
+2. Followers send what they found to the leader, again and again until the matter is closed.
+3. When a majority of the voters, the leader among them or not, found the same, the leader proposes
+   ``DigestAgreed(I, digest)``.
+4. Where that is applied, a server that found something else has diverged, *the leader too*. It
+   stops serving at once and takes its state from another one (``quarantine.py``).
+
+So it is the majority that decides and not the leader, and the verdict is in the log: a server that
+was away, or slow, compares when it gets there; nothing depends on a message that may be lost. A
+server that took its state from a snapshot newer than I has nothing to compare and waits for the
+next time. If no digest has a majority (two servers that differ, or three) nobody can say who is
+right: that is logged as critical and shown, nobody stops, and the operator decides.
+
+An idle cluster compares nothing, and neither does one server alone.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import threading
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+from math import inf
+
+from rayft.actors.base import limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.rpc.peer_messages import DigestFound
+from rayft.actors.database.state_machine.log_commands import DigestAgreed
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.roots import StoredRoot, opened
+from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.storage.digest import DIGEST_BYTES, quick_digest
+from rayft.graph.storage.store import Root
+
+__all__ = ["DigestWatch", "Divergence"]
+
+
+# Digests that are remembered; a verdict comes long before that many more are asked for.
+KEPT_MAX = 8
+# The interval at which a follower repeats its digest, and the leader its verdict.
+REPEAT_SECONDS = 2.0
+# A digest without a verdict holds up the next one for so long.
+PATIENCE_SECONDS = 60.0
+# Scattered writes make a large graph's digest costly. If one takes longer than this, the interval
+# to the next one grows in proportion, up to a limit.
+CHEAP_SECONDS = 0.3
+STRETCH_MAX = 60.0
+# Within the same limit, the interval begins anew at each entry of this size. A digest would take
+# the processor from a bulk write, and keep in memory what that replaces.
+BULK_ENTRY_BYTES = 128 * 1024
+
+
+def _joined(digests: list[bytes]) -> bytes:
+    """One digest for several graphs. That of a single graph is its own, as in formats 1 to 3."""
+    if len(digests) == 1:
+        return digests[0]
+    return hashlib.blake2b(b"".join(digests), digest_size=DIGEST_BYTES).digest()
+
+
+@dataclass(frozen=True, slots=True)
+class Divergence:
+    """A finding that this server's graph differs from the majority's."""
+
+    index: int  # log index as of which it differs
+    since: int  # log index of the verdict: who has applied it and serves is not concerned
+    found: str  # what is wrong, for people
+
+
+class DigestWatch:
+    """One server's part in comparing digests. It belongs to the state machine's thread.
+
+    Args:
+        server_id: this server.
+        run: runs a function in a reader thread.
+        clock: returns monotonic seconds.
+        entries: the fewest log entries between two comparisons.
+        seconds: the least time between two comparisons.
+    """
+
+    def __init__(
+        self,
+        server_id: int,
+        *,
+        run: Callable[[Callable[[], None]], None],
+        clock: Callable[[], float],
+        entries: int = limits.DIGEST_ENTRIES,
+        seconds: float = limits.DIGEST_SECONDS,
+    ) -> None:
+        self._id = server_id
+        self._run = run
+        self._clock = clock
+        self._entries = entries
+        self._seconds = seconds
+        self._lock = threading.Lock()
+        # Shared with the reader thread, under the lock.
+        self._found: dict[int, bytes] = {}  # own digests, by index
+        self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None  # to be looked at next
+        self._busy = False
+        self._turn = 0
+        self._stretch = 1.0  # of the interval
+        # The state machine's alone.
+        self._asked_at = 0  # index of the newest DigestAsked
+        self._asked_when = clock()
+        self._bulk_when = -inf
+        self._closed = 0  # index of the newest verdict
+        self._agreed: dict[int, tuple[bytes, int]] = {}  # verdicts before the own digest was there
+        self._reports: dict[int, dict[int, bytes]] = {}  # of voters, by index
+        self._spoke_when = 0.0
+        self._undecided = 0  # index of a comparison without a majority
+        self.compared = 0  # verdicts that this server has agreed with
+
+    @property
+    def undecided(self) -> int:
+        """Log index as of which the voters differ and no majority agrees; 0 for none."""
+        return self._undecided
+
+    # ----------------------------------------------------------------- what the log says
+
+    def applying(self, entry_bytes: int) -> None:
+        """Note the size of a log entry that is about to be applied."""
+        if entry_bytes >= BULK_ENTRY_BYTES:
+            self._bulk_when = self._clock()
+
+    def asked(self, index: int, *roots: Root | StoredRoot) -> None:
+        """Start computing the one digest of ``roots``, the graphs as of log index ``index``."""
+        self._asked_at, self._asked_when = index, self._clock()
+        with self._lock:
+            self._root = (index, roots)
+            if self._busy:
+                return
+            self._busy = True
+        self._run(self._take)
+
+    def _take(self) -> None:
+        """Compute the digest of the newest waiting root, in a reader thread.
+
+        Older ones are skipped.
+        """
+        while True:
+            with self._lock:
+                if self._root is None:
+                    self._busy = False
+                    return
+                (index, roots), self._root = self._root, None
+                self._turn += 1
+                turn = self._turn
+            began = self._clock()
+            try:
+                found = _joined([quick_digest(opened(one, unfilled_index), turn) for one in roots])
+            except DamageError:
+                continue  # this server takes no part in the comparison
+            del roots
+            with self._lock:
+                self._stretch = min(max(1.0, (self._clock() - began) / CHEAP_SECONDS), STRETCH_MAX)
+                self._found[index] = found
+                while len(self._found) > KEPT_MAX:
+                    del self._found[min(self._found)]
+
+    def agreed(self, verdict: DigestAgreed, at: int) -> None:
+        """Record the digest that a majority agreed on, which is in the log at index ``at``."""
+        self._closed = max(self._closed, verdict.index)
+        self._undecided = 0
+        self._reports = {i: r for i, r in self._reports.items() if i > self._closed}
+        self._agreed[verdict.index] = (verdict.digest, at)
+        while len(self._agreed) > KEPT_MAX:
+            del self._agreed[min(self._agreed)]
+
+    def reset(self) -> None:
+        """Forget all digests, because a snapshot has replaced the state that they describe."""
+        with self._lock:
+            self._found.clear()
+            self._root = None
+        self._agreed.clear()
+
+    def divergence(self) -> Divergence | None:
+        """The divergence, if a digest of this server differs from the agreed one."""
+        for index, (digest, at) in list(self._agreed.items()):
+            own = self._own(index)
+            if own is None:
+                continue  # not there yet, or never
+            del self._agreed[index]
+            if own != digest:
+                text = (
+                    f"as of log index {index} this server's graph has the digest {own.hex()}, that "
+                    f"of a majority of the servers {digest.hex()}"
+                )
+                return Divergence(index, at, text)
+            self.compared += 1
+        return None
+
+    def _own(self, index: int) -> bytes | None:
+        with self._lock:
+            return self._found.get(index)
+
+    # ----------------------------------------------------------------- following
+
+    def report(self) -> DigestFound | None:
+        """This server's digest, if it is due to be sent to the leader; else None."""
+        index = self._asked_at
+        own = self._own(index)
+        now = self._clock()
+        if own is None or index <= self._closed or now - self._spoke_when < REPEAT_SECONDS:
+            return None
+        self._spoke_when = now
+        return DigestFound(index, own)
+
+    # ----------------------------------------------------------------- leading
+
+    def reported(self, peer: int, found: DigestFound) -> None:
+        """Record the digest that a follower has reported."""
+        if found.index <= self._closed:
+            return
+        self._reports.setdefault(found.index, {})[peer] = found.digest
+        while len(self._reports) > KEPT_MAX:
+            del self._reports[min(self._reports)]
+
+    def due(self, applied_index: int) -> bool:
+        """Whether the leader should ask for digests."""
+        now = self._clock()
+        waited, open_ = now - self._asked_when, self._asked_at > self._closed
+        return (
+            applied_index - self._asked_at >= self._entries
+            and waited >= self._seconds * self._stretch
+            and (now - self._bulk_when >= self._seconds or waited >= self._seconds * STRETCH_MAX)
+            and (not open_ or waited >= PATIENCE_SECONDS)
+        )
+
+    def verdict(self, voters: Collection[int]) -> DigestAgreed | None:
+        """The digest on which a majority agrees, if the leader should propose it now; else None."""
+        index = self._asked_at
+        own = self._own(index)
+        if own is None or index <= self._closed:
+            return None
+        reports = {**self._reports.get(index, {}), self._id: own}
+        counts = Counter(d for voter, d in reports.items() if voter in voters)
+        digest, count = counts.most_common(1)[0] if counts else (b"", 0)
+        if 2 * count > len(voters):
+            now = self._clock()
+            if now - self._spoke_when < REPEAT_SECONDS:
+                return None
+            self._spoke_when = now
+            return DigestAgreed(index, digest)
+        if sum(counts.values()) == len(voters) and self._undecided != index:
+            self._undecided = index
+            log.critical(
+                "the servers' graphs differ, and no majority agrees: restore from a backup, or "
+                "remove the server that you distrust",
+                index=index,
+                digests={voter: d.hex() for voter, d in sorted(reports.items())},
+            )
+        return None

@@ -1,0 +1,71 @@
+"""Registering users' functions, and setting the default language: the leader's side.
+
+Each change is an entry of its own in the log (``FunctionChanged``, ``LanguageChanged``), so all
+servers take it at one index and make a new engine, it is in snapshots, and a new server gets it
+with them. A function is checked before it is proposed: for a name that is taken, for size, and that
+it can be loaded here.
+"""
+
+from __future__ import annotations
+
+from rayft.actors.base import formats, limits
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.engine_factory import FORBIDDEN
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.user_code import read_registration
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.entry import transaction_id
+from rayft.actors.database.state_machine.log_commands import FunctionChanged, LanguageChanged
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt import status as codes
+from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
+from rayft.graph.cypher.procedures.procedures import BUILT_IN
+from rayft.graph.errors import GraphError
+from rayft.graph.rights import Right
+
+__all__ = ["engine_change"]
+
+
+def engine_change(context: RequestContext, replica: Replica, settings: QuerySettings) -> bytes:
+    """The log's command for a Register or SetLanguage request. Raises ``GraphError``."""
+    request, identity = context.request, transaction_id(context)
+    if isinstance(request, requests.SetLanguage):
+        formats.require(formats.DEFAULT_LANGUAGE, replica.format, "A default language")
+        return log_commands.encode_language(LanguageChanged(request.version, identity))
+    request = context.request_as(requests.Register)
+    if not settings.user_functions:
+        raise GraphError(f"{FORBIDDEN} Nothing was done.", code=codes.FORBIDDEN)
+    try:
+        _check(request.name, request.registration, replica)
+    except ValueError as error:
+        raise GraphError(str(error)) from error
+    change = FunctionChanged(request.name, request.registration, identity)
+    return log_commands.encode_function(change)
+
+
+def _check(name: str, registration: bytes, replica: Replica) -> None:
+    functions = replica.functions
+    if not registration:
+        if name not in functions:
+            raise GraphError(
+                f"No function is registered as `{name}`.", code=codes.PROCEDURE_NOT_FOUND
+            )
+        return
+    found = read_registration(registration)
+    if found.right is not Right.READ:
+        what = "A function that requires a right"
+        formats.require(formats.RESTRICTED_FUNCTIONS, replica.format, what)
+    if name in BUILT_IN if found.procedure else name.lower() in RESERVED_NAMES:
+        raise GraphError(
+            f"`{name}` is built in: choose another name.", code=codes.STATEMENT_ARGUMENT_ERROR
+        )
+    size = sum(len(other) for key, other in functions.items() if key != name)
+    if size + len(registration) > limits.FUNCTIONS_BYTES_MAX:
+        raise GraphError(
+            "All registered functions together may have at most "
+            f"{limits.FUNCTIONS_BYTES_MAX >> 20} MiB, including the data that they refer to. "
+            "This one would exceed that.",
+            code="Neo.ClientError.General.LimitReached",
+        )
+    found.load()

@@ -1,0 +1,347 @@
+"""The leader's execution of statements about branches: rights, merges, and expiry.
+
+A merge of large graphs is worked out, and applied to a fork of the parent, in a reader thread. The
+state machine's thread checks that it is still right (``graph/branches/prepared_merge.py``). If a
+write has disturbed it twice, or the graphs are small, that thread works it out by itself. One log
+entry has its write sets and the change of the directory that renews the branch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from itertools import zip_longest
+from typing import Any, Final, NamedTuple
+
+from msgspec import structs
+
+from rayft.actors.base import formats, limits
+from rayft.actors.database.databases.branches import decide_branch, expired, find_branch
+from rayft.actors.database.databases.changes import (
+    BranchChange,
+    BranchConflicts,
+    Circumstances,
+    CreateBranch,
+    DropBranch,
+    IfTaken,
+    MergeBranch,
+    refused,
+)
+from rayft.actors.database.databases.directory import DatabaseRecord, DirectoryChange
+from rayft.actors.database.databases.positions import position_of
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.past.states import State
+from rayft.actors.database.rpc.conflict_rows import conflict_error, encode_rows
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.entry import done, transaction_id
+from rayft.actors.database.state_machine.commit.pipeline import Part, Write
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.forks.past_states import PastStates
+from rayft.actors.database.state_machine.forks.side_work import limits_check
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import NOBODY, BranchMerged, DatabasesChanged
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.branches.conflicts import Side
+from rayft.graph.branches.merge import Merge, Winner, merge
+from rayft.graph.branches.merged_constraints import check_constraints
+from rayft.graph.branches.prepared_merge import PreparedMerge
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.errors import ConflictError, ConstraintError, GraphError
+from rayft.graph.privileges import Restrictions
+from rayft.graph.restricted.view import restricted
+from rayft.graph.rights import Right
+from rayft.graph.storage import write_set as w
+from rayft.graph.storage.cdc.change_log import OFF
+from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.conflict_keys import conflict_keys
+
+__all__ = ["Branching"]
+
+_P: Final = PrivilegeAction
+_PACKER: Final = Packer()
+_ATTEMPTS_BESIDE_MAX: Final = 2
+_SCHEMA_PRIVILEGES: Final = {
+    w.CreateIndex: _P.CREATE_INDEX,
+    w.DropIndex: _P.DROP_INDEX,
+    w.CreateConstraint: _P.CREATE_CONSTRAINT,
+    w.DropConstraint: _P.DROP_CONSTRAINT,
+}
+
+
+class _Attempt(NamedTuple):
+    """A merge that a reader thread has worked out."""
+
+    number: int  # from 1
+    premises: tuple[object, ...]  # besides the parent's graph, all that must not have changed
+    merge: PreparedMerge
+
+
+class Branching:
+    """Executes statements about branches, in the turn that the queue of commands gives them.
+
+    ``resume`` queues a statement again, with what a reader thread has worked out for it.
+    """
+
+    def __init__(
+        self,
+        replica: Replica,
+        executor: Executor,
+        writer: Writer,
+        host: Host,
+        states: PastStates,
+        resume: Callable[[RequestContext, object], None],
+    ) -> None:
+        self._host = host
+        self._states = states
+        self._resume = resume
+        self._replica = replica
+        self._executor = executor
+        self._writer = writer
+
+    def execute(
+        self, context: RequestContext, change: BranchChange, given: Circumstances, prepared: object
+    ) -> None:
+        """Propose a statement's result, or answer it. Raises ``GraphError``."""
+        replica, request = self._replica, context.request
+        directory = replica.databases.directory
+        formats.require(formats.DATABASES, replica.format, "A branch")
+        record, name = find_branch(change, directory, self._executor.guard.home_database(request))
+        self._authorize(request, change, record, directory.named(name))
+        decided = decide_branch(change, record, name, directory, given)
+        if decided is None:
+            self._answer(context, "unchanged")
+            return
+        parent = replica.databases.named(record.name)
+        self._writer.turn()  # or a stream of such statements would hold up writes for good
+        if decided.stored:
+            self._check_parent(parent)
+        if isinstance(change, CreateBranch) and change.as_of:
+            position = position_of(change.as_of)
+            if not isinstance(prepared, State):
+                self._states.request(context, parent, position, partial(self._resume, context))
+                return
+            self._states.confirm(parent, prepared, position)
+            decided = structs.replace(decided, as_of=prepared.last_index)
+        if isinstance(change, MergeBranch | BranchConflicts):
+            self._merge(context, change, replica.databases.named(name), decided, prepared)
+        else:
+            changed = DatabasesChanged(decided, transaction_id(context))
+            self._writer.propose_directory(log_commands.encode_databases(changed), [done(context)])
+
+    def drop_expired(self) -> None:
+        """Propose to drop the branches whose time is over by this leader's clock."""
+        now_ms = int(self._executor.runtime.time_of_day() * 1000)
+        if (change := expired(self._replica.databases.directory, now_ms)) is not None:
+            payload = log_commands.encode_databases(DatabasesChanged(change, NOBODY))
+            self._writer.propose_directory(payload, [])
+
+    def _answer(self, context: RequestContext, value: Any) -> None:
+        reply = context.reply(Status.DONE, self._replica.applied_index, _PACKER.pack(value))
+        self._executor.reply(context, reply)
+
+    def _authorize(
+        self,
+        request: Request,
+        change: BranchChange,
+        parent: DatabaseRecord,
+        branch: DatabaseRecord | None,
+    ) -> None:
+        guard = self._executor.guard
+        if isinstance(change, BranchConflicts):
+            guard.authorize(request, parent, Right.READ)
+            return
+        if isinstance(change, DropBranch) and guard.may(request, _P.DROP_DATABASE):
+            return
+        if isinstance(change, MergeBranch):  # it ends in a reset, and so needs all that follows
+            guard.authorize(request, parent, Right.WRITE)
+        guard.authorize(request, parent, _P.BRANCH)
+        discards = not isinstance(change, CreateBranch) or change.if_taken is IfTaken.REPLACE
+        if branch is None or not discards:
+            return
+        is_frozen = branch.read_only and isinstance(change, DropBranch)
+        if is_frozen or branch.owner != guard.identity(request):
+            guard.require(request, _P.DROP_DATABASE)
+        self._replica.databases.named(branch.name).check_not_read_only()
+
+    def _check_parent(self, parent: Database) -> None:
+        """Raise ``GraphError`` unless a branch can begin from a database now."""
+        if not parent.is_available:
+            raise parent.unavailable()
+        if self._writer.room.disk_refusal:
+            raise no_room(self._writer.room.disk_refusal)
+        if source := parent.head.changes.following:
+            raise refused(
+                f"The database '{parent.name}' follows the one at {source}, which gives out its "
+                "ids. Create the branch there"
+            )
+
+    # ----------------------------------------------------------------- merging
+
+    def _merge(
+        self,
+        context: RequestContext,
+        change: MergeBranch | BranchConflicts,
+        branch: Database,
+        renewal: DirectoryChange,
+        earlier: object,
+    ) -> None:
+        """Work out a merge, or go on with an ``earlier`` attempt, and answer or propose it."""
+        parent, replica = branch.parent, self._replica
+        assert parent is not None, "it is a branch"
+        if not branch.is_available:
+            raise branch.unavailable()
+        if isinstance(change, MergeBranch):
+            parent.check_writable()
+        replica.take_lead(branch)
+        restrictions = self._executor.guard.restrictions(context.request, parent.record)
+        premises = branch, branch.version, replica.exchange_count, restrictions
+        attempts = 0
+        if isinstance(earlier, _Attempt):
+            attempts = earlier.number
+            if earlier.premises == premises and earlier.merge.catch_up(parent.head):
+                with suppress(ConstraintError):  # of a later write; the next attempt describes it
+                    self._propose_merge(context, parent, earlier.merge, restrictions, renewal)
+                    return
+        is_beside = attempts < _ATTEMPTS_BESIDE_MAX and _is_large(parent, branch)
+        # Only a committed graph is sure to be an ancestor of the later head.
+        ours, theirs = (one.view() if is_beside else one.head for one in (parent, branch))
+        base, ids = branch.base, branch.ids
+        assert base is not None and ids is not None, "this server leads the branch"
+        keep = change.keep if isinstance(change, MergeBranch) else ""
+        winner = Winner(Side(keep), ids) if keep else None
+
+        def work() -> PreparedMerge | None:
+            check, start = limits_check(self._executor, context), base.recent_root()
+            planned = merge(start, ours, theirs, check, winner=winner, restrictions=restrictions)
+            return self._work_out(context, change, branch, planned, restrictions)
+
+        if is_beside:
+            parent.used_at = branch.used_at = context.deadline  # so that neither is closed
+            premises = branch, branch.view_version, *premises[2:]
+            self._beside(context, work, partial(_Attempt, attempts + 1, premises))
+        elif (prepared := work()) is not None:
+            self._propose_merge(context, parent, prepared, restrictions, renewal)
+
+    def _beside(
+        self,
+        context: RequestContext,
+        work: Callable[[], PreparedMerge | None],
+        attempt_of: Callable[[PreparedMerge], _Attempt],
+    ) -> None:
+        def run() -> None:
+            try:
+                if (prepared := work()) is not None:
+                    self._host.submit(partial(self._resume, context, attempt_of(prepared)))
+            except Exception as error:
+                self._executor.fail(context, error)
+
+        self._executor.runtime.run_reads(run)
+
+    def _work_out(
+        self,
+        context: RequestContext,
+        change: MergeBranch | BranchConflicts,
+        branch: Database,
+        planned: Merge,
+        restrictions: Restrictions | None,
+    ) -> PreparedMerge | None:
+        """Prepare a merge, or answer with its conflicts, in any thread."""
+        assert branch.parent is not None, "it is a branch"
+        request, parent = context.request, branch.parent.record
+        if isinstance(change, MergeBranch) and not planned.conflict_count:
+            with suppress(ConstraintError):  # most merges keep the constraints, and need no search
+                return self._prepare(request, parent, planned, restrictions)
+        check_constraints(planned)
+        sees_schema = self._executor.guard.sees_schema(request, parent)
+        if isinstance(change, BranchConflicts):
+            self._answer(context, encode_rows(planned, sees_schema, change.in_full))
+            return None
+        if planned.conflict_count and not planned.visible.has_hidden:
+            raise conflict_error(branch.name, planned, sees_schema)
+        return self._prepare(request, parent, planned, restrictions)
+
+    def _prepare(
+        self,
+        request: Request,
+        parent: DatabaseRecord,
+        planned: Merge,
+        restrictions: Restrictions | None,
+    ) -> PreparedMerge:
+        """Apply a merge to a fork of the parent, with its user's rights. Raises ``GraphError``."""
+        if planned.visible.has_hidden:
+            raise _hidden()
+        ours, write_sets = planned.sides.parent, planned.write_sets
+        self._authorize_schema(request, parent, write_sets)
+        prepared = PreparedMerge(ours, write_sets, list(map(conflict_keys, write_sets)))
+        is_captured = ours.changes.mode != OFF  # a capture needs the head of its time
+        if is_captured and not planned.constraints:
+            return prepared
+        merged = ours.fork()
+        with _hidden_as_forbidden():
+            for write_set in write_sets:
+                planned.check()
+                restricted(merged, restrictions, writes=True).apply(write_set)
+        if not is_captured:
+            prepared.encoded, prepared.merged = tuple(map(encode, write_sets)), merged
+        return prepared
+
+    def _authorize_schema(
+        self, request: Request, parent: DatabaseRecord, write_sets: list[w.WriteSet]
+    ) -> None:
+        kinds = {type(step) for write_set in write_sets for step in write_set.steps}
+        for kind, action in _SCHEMA_PRIVILEGES.items():
+            if kind in kinds:
+                self._executor.guard.authorize(request, parent, action)
+
+    def _propose_merge(
+        self,
+        context: RequestContext,
+        parent: Database,
+        prepared: PreparedMerge,
+        restrictions: Restrictions | None,
+        renewal: DirectoryChange,
+    ) -> None:
+        with _hidden_as_forbidden():
+            encoded = self._writer.commit_alone(parent, _write_of(context, prepared, restrictions))
+        changed = DatabasesChanged(renewal, transaction_id(context))
+        payload = log_commands.encode_merge(BranchMerged(changed, tuple(encoded)))
+        self._writer.propose_directory(payload, [done(context)], [parent])
+
+
+def _write_of(
+    context: RequestContext, merge: PreparedMerge, restrictions: Restrictions | None
+) -> Write:
+    parts = [
+        Part(write_set, keys, set(), encoded or b"")
+        for write_set, keys, encoded in zip_longest(merge.write_sets, merge.keys, merge.encoded)
+    ]
+    return Write(context, parts, merge.merged, restrictions=restrictions)
+
+
+def _is_large(*databases: Database) -> bool:
+    sizes = (one.head.node_count + one.head.relationship_count for one in databases)
+    return max(sizes) > limits.LONG_WRITE_ROWS_MIN
+
+
+@contextmanager
+def _hidden_as_forbidden() -> Iterator[None]:
+    try:
+        yield
+    except ConflictError:  # a restricted user is told that a hidden entity does not exist
+        raise _hidden() from None
+
+
+def _hidden() -> GraphError:
+    return GraphError(
+        "The branch's changes concern something that is hidden from this user. Somebody who can "
+        "see it must merge the branch. Nothing was done.",
+        code=codes.FORBIDDEN,
+    )

@@ -1,0 +1,137 @@
+"""What changes a past besides writes: RESET DATABASE, ERASE PAST, and the passing of time.
+
+Each server ends its own periods, and measures their space. The leader decides by its clock and its
+measurements what is forgotten, and says so in the log.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from math import inf
+from typing import Final
+
+from rayft.actors.database.databases.changes import ErasePast, ResetDatabase
+from rayft.actors.database.databases.positions import position_of
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.reader_pool import checkpoint
+from rayft.actors.database.past.past import Past, reset_root
+from rayft.actors.database.past.space import measure, oldest_to_keep
+from rayft.actors.database.past.states import State
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.cdc import ChangeStream
+from rayft.actors.database.state_machine.commit.entry import done, transaction_id
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.forks.past_states import PastStates
+from rayft.actors.database.state_machine.log_commands import NOBODY, PastChange, PastChanged
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.graph.errors import CorruptionError, GraphError
+
+__all__ = ["PastCommands"]
+
+# A period ends after one part in so many of the retention. So much longer its data may stay.
+_PERIODS_PER_RETENTION: Final = 8
+_PASTS_PER_SWEEP: Final = 128
+_BUILT_STATE_SECONDS: Final = 30.0
+# After a measurement, the next one waits for so many times as long as it took.
+_MEASURING_PAUSE: Final = 20
+
+
+class PastCommands:
+    """Executes statements about the past, and keeps it within its limits.
+
+    It belongs to the state machine's thread. ``resume`` queues a command again, with its state.
+    """
+
+    def __init__(
+        self,
+        replica: Replica,
+        executor: Executor,
+        writer: Writer,
+        states: PastStates,
+        resume: Callable[[RequestContext, object], None],
+    ) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._writer = writer
+        self._states = states
+        self._resume = resume
+        self._measure_at = self._drop_at = 0.0
+
+    def erase(self, context: RequestContext, change: ErasePast) -> None:
+        """Propose to erase a database's past. Raises ``GraphError``."""
+        database = self._replica.databases.named(change.name)
+        erased = PastChange(erased=self._states.window(database).record.number)
+        changed = PastChanged(erased, transaction_id(context))
+        self._writer.propose(log_commands.encode_past(changed), [done(context)])
+
+    def reset(self, context: RequestContext, change: ResetDatabase, state: object) -> None:
+        """Propose to reset a database once its ``state`` is built. Raises ``GraphError``."""
+        replica, position = self._replica, position_of(change.to)
+        database = replica.databases.named(change.name)
+        database.check_writable()
+        ChangeStream.check_writable(database)
+        if self._writer.room.disk_refusal:
+            raise no_room(self._writer.room.disk_refusal)
+        if not isinstance(state, State):
+            self._states.request(context, database, position, partial(self._resume, context))
+            return
+        self._states.confirm(database, state, position)
+        root = reset_root(state.root, database.head)
+        database.check_size(root)
+        replica.exchange(database, root)
+        self._writer.long_writes.restart(database)
+        reset = PastChange(reset=(database.record.number, state.last_index))
+        payload = log_commands.encode_past(PastChanged(reset, transaction_id(context)))
+        self._writer.propose(payload, [done(context)], written=[database])
+
+    def sweep(self, *, may_propose: bool) -> None:
+        """End periods, measure them, and propose to forget them, in some of the pasts."""
+        replica, runtime = self._replica, self._executor.runtime
+        if not replica.pasts:
+            return
+        if runtime.clock() >= self._drop_at:
+            self._drop_at = runtime.clock() + _BUILT_STATE_SECONDS
+            replica.pasts.drop_unused()
+        now_ms, forgotten = int(runtime.time_of_day() * 1000), []
+        pasts = replica.pasts.in_turn(_PASTS_PER_SWEEP)
+        for past in pasts:
+            database = replica.databases.get(past.number)
+            assert database is not None, "a past ends with its database"
+            record, first_ms = database.record, past.periods[-1].first_ms
+            if first_ms and now_ms - first_ms > 1000 * record.past_seconds / _PERIODS_PER_RETENTION:
+                with suppress(CorruptionError):  # a graph that cannot be opened stops no other one
+                    past.end_period(database.view())
+                    replica.pasts.to_change(past.number)
+            if may_propose and (oldest := oldest_to_keep(record, past, now_ms)) > past.oldest:
+                forgotten.append((past.number, oldest))
+        self._measure(pasts)
+        if forgotten:
+            changed = PastChanged(PastChange(tuple(forgotten)), NOBODY)
+            self._writer.propose(log_commands.encode_past(changed))
+
+    def _measure(self, pasts: list[Past]) -> None:
+        """Have a reader thread measure those of the pasts that a checkpoint has changed."""
+        runtime, stored = self._executor.runtime, self._replica.databases.stored
+        if runtime.clock() < self._measure_at:
+            return
+        due = [
+            (past, name, stored.get(past.number), past.stored_roots())
+            for past in pasts
+            if (name := past.stored_name) != past.measured
+        ]
+
+        def run() -> None:
+            started = runtime.thread_time()
+            for past, name, present, roots in due:
+                with suppress(GraphError):  # a block is damaged, or the threads are too busy
+                    past.sizes, past.measured = measure(present, roots, checkpoint), name
+            seconds = runtime.thread_time() - started
+            self._measure_at = runtime.clock() + _MEASURING_PAUSE * seconds
+
+        if due:
+            self._measure_at = inf
+            runtime.run_reads(run)

@@ -1,0 +1,119 @@
+"""Gets requests the states of the past that they name (``actors/database/past/DESIGN.md``).
+
+States are built in a reader thread, one at a time. So requests for the same state share one
+replay, and a request for a later state can begin from an earlier one.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import Final, NamedTuple
+
+from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.past.states import Recipe, State, Window, not_kept
+from rayft.actors.database.state_machine.forks.side_work import limits_check
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import is_restore_end
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["PastStates"]
+
+WAITING_MAX: Final = 1_024
+
+
+class _Wanted(NamedTuple):
+    context: RequestContext
+    database: Database
+    position: Position
+    then: Callable[[State], None]
+
+
+class PastStates:
+    """The requests that wait for a state of the past.
+
+    It belongs to the state machine's thread. Any thread may call ``is_settled``.
+    """
+
+    def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._host = host
+        self._waiting: deque[_Wanted] = deque()
+        self._is_building = False
+
+    def is_settled(self, database: Database, position: Position) -> bool:
+        """Whether this server has a later write, so that no entry can alter a position's state."""
+        past = self._replica.pasts.get(database.record.number)
+        return past is not None and not position.includes(*past.latest[:2])
+
+    def window(self, database: Database) -> Window:
+        """What can be read of a database's past now. Raises ``GraphError`` if it keeps none."""
+        if database.dropped:
+            raise database.unavailable()
+        if (window := self._executor.window(database)) is None:
+            raise not_kept(database.name)
+        return window
+
+    def confirm(self, database: Database, state: State, position: Position) -> None:
+        """Raise ``GraphError`` unless all servers will have a state at the next proposed entry."""
+        self.window(database).check_state(state, position)
+        pending = self._replica.pending
+        if any(database in one.views and is_restore_end(one.payload) for one in pending):
+            raise GraphError(
+                f"The database '{database.name}' is being restored. Nothing was done.",
+                code=codes.DATABASE_UNAVAILABLE,
+            )
+
+    def request(
+        self,
+        context: RequestContext,
+        database: Database,
+        position: Position,
+        then: Callable[[State], None],
+    ) -> None:
+        """Call ``then`` with the state at a position, in this thread, or else fail the request."""
+        self._serve(_Wanted(context, database, position, then))
+
+    def _serve(self, wanted: _Wanted) -> None:
+        replica, (context, database, position, then) = self._replica, wanted
+        try:
+            window, index = self.window(database), replica.applied_index
+            window.check_position(position, index)
+            found = replica.pasts.find(window.past, position, database.view(), index)
+            if isinstance(found, State):
+                window.check_state(found, position)
+                then(found)
+            elif not self._is_building:
+                self._is_building = True
+                self._executor.runtime.run_reads(partial(self._build, wanted, found))
+            elif len(self._waiting) < WAITING_MAX:
+                self._waiting.append(wanted)
+            else:
+                raise no_room(f"{WAITING_MAX} requests wait for states of the past on this server.")
+        except Exception as error:
+            self._executor.fail(context, error)
+
+    def _build(self, wanted: _Wanted, recipe: Recipe) -> None:
+        """Build a state within its request's limits of time and memory, in a reader thread."""
+        state = None
+        try:
+            state = recipe.build(limits_check(self._executor, wanted.context))
+        except Exception as error:
+            self._executor.fail(wanted.context, error)
+        self._host.submit(partial(self._built, wanted, state))
+
+    def _built(self, wanted: _Wanted, state: State | None) -> None:
+        waiting, self._waiting, self._is_building = self._waiting, deque(), False
+        if state is not None:
+            self._replica.pasts.remember(state)
+            waiting.appendleft(wanted)
+        for each in waiting:
+            self._serve(each)

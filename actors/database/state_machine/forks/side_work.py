@@ -1,0 +1,39 @@
+"""The limits of work that a reader thread does for a request outside of any statement."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import count
+from typing import Final
+
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import timed_out
+from rayft.actors.database.execution.reader_pool import checkpoint
+
+__all__ = ["limits_check"]
+
+# Measuring the memory takes longer than a small step of work.
+_CALLS_PER_CHECK: Final = 16
+
+
+def limits_check(executor: Executor, context: RequestContext) -> Callable[[], None]:
+    """Make the function that such work calls between its steps.
+
+    It lets other threads take their turn, and raises ``GraphError`` when the request is aborted,
+    its time is over, or the server has no memory for what it has grown by since this call.
+    """
+    pool, calls = executor.memory, count()
+    loan, before = pool.borrow(context.transaction), pool.resident_bytes()
+
+    def check() -> None:
+        if next(calls) % _CALLS_PER_CHECK:
+            return
+        checkpoint()
+        if context.transaction is not None:
+            context.transaction.check_not_aborted()
+        if executor.runtime.clock() > context.deadline:
+            raise timed_out()
+        loan.resize(max(pool.resident_bytes() - before, 0))
+
+    return check

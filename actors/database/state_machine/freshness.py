@@ -1,0 +1,111 @@
+"""Tracks how stale a follower's graph may be, so that it can serve reads.
+
+A server that does not lead cannot tell by itself whether it is behind: cut off from the leader, or
+back after a while, its graph looks like any other. So it asks the leader for its read index
+(``FreshnessAsked``), and once it has applied the log up to the answer it shows everything that was
+acknowledged before the question left. One question serves all reads that wait when it leaves.
+
+Questions are counted. A read that allows no staleness needs an answer to one that left after it
+came, from a leader that a majority has confirmed (``actors/raft/leader.py``). Then it is
+linearizable, and no clock has a part in this. Other reads go by ``since``, the moment of the newest
+question. That also counts answers of leaders of an older version, which ask nobody, and the time in
+which this server leads. A leader that was deposed may not know it for one election time-out.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from math import inf
+from typing import NamedTuple
+
+from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold
+
+__all__ = ["Freshness"]
+
+# The interval after which a question to the leader is repeated, in case it was lost.
+ASK_SECONDS = 0.2
+# Questions without an answer, and answers whose index is not applied yet, that are remembered.
+QUESTIONS_MAX = 16
+_NUMBERS = 2**32
+
+
+class _Question(NamedTuple):
+    number: int
+    asked: float
+
+
+class _Answer(NamedTuple):
+    question: _Question
+    log_index: int
+    confirmed: bool
+
+
+class Freshness:
+    """The known age of this server's graph. It belongs to the state machine's thread.
+
+    Args:
+        ask: sends the leader a question; False if there is none.
+    """
+
+    def __init__(self, ask: Callable[[FreshnessAsked], bool], clock: Callable[[], float]) -> None:
+        self._ask = ask
+        self._clock = clock
+        # Number of the next question. The first is drawn (``assembly.py``), so that what answers an
+        # earlier incarnation of this server answers nothing now.
+        self.next_number = 1
+        self._asked: dict[int, _Question] = {}  # without an answer, by what travels of the number
+        self._answered: deque[_Answer] = deque()  # in the order of the questions
+        self._quiet_until = -inf
+        self.since = -inf
+        self.confirmed = 0  # number of the newest question whose confirmed answer is applied
+
+    def ask(self, wanted: float, number: int = 0) -> bool:
+        """Ask the leader for a read index if ``since`` < ``wanted`` or ``confirmed`` < ``number``.
+
+        Returns False if there is no leader to ask.
+        """
+        now = self._clock()
+        if now < self._quiet_until:
+            return True
+        if self._answered:
+            newest = self._answered[-1].question
+            if newest.asked >= wanted and newest.number >= number:
+                return True
+        question = _Question(self.next_number, now)
+        if not self._ask(FreshnessAsked(question.number % _NUMBERS)):
+            return False
+        self.next_number += 1
+        self._asked[question.number % _NUMBERS] = question
+        while len(self._asked) > QUESTIONS_MAX:
+            del self._asked[next(iter(self._asked))]
+        self._quiet_until = now + ASK_SECONDS
+        return True
+
+    def ask_anew(self) -> None:
+        """Allow a new request for the read index at once, since the old leader may not answer."""
+        self._quiet_until = -inf
+
+    def on_answer(self, note: FreshnessTold, applied_index: int) -> None:
+        """Record the leader's read index, which counts once the log is applied up to it."""
+        question = self._asked.pop(note.question, None)
+        if question is None:
+            return
+        self._quiet_until = -inf
+        newest = self._answered[-1].question.number if self._answered else 0
+        if len(self._answered) < QUESTIONS_MAX and question.number > newest:
+            self._answered.append(_Answer(question, note.index, not note.unconfirmed))
+        self.applied(applied_index)
+
+    def applied(self, index: int) -> None:
+        """Advance ``since`` and ``confirmed``, now that the log is applied up to ``index``."""
+        while self._answered and self._answered[0].log_index <= index:
+            question, _, confirmed = self._answered.popleft()
+            self.since = max(self.since, question.asked)
+            if confirmed:
+                self.confirmed = max(self.confirmed, question.number)
+
+    def leads(self) -> None:
+        """Mark the graph as current, because this server leads or did until now."""
+        self.since = self._clock()
+        self._answered.clear()

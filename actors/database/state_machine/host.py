@@ -1,0 +1,62 @@
+"""What the state machine needs from the server around it (``server/assembly.py``)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from typing import Any, Protocol
+
+from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.rpc.peer_messages import ImageWanted
+from rayft.actors.database.state_machine.divergence import Divergence
+
+__all__ = ["Host"]
+
+
+class Host(Protocol):
+    """The server's services to its state machine. None of the methods blocks.
+
+    Any thread may call ``post``, ``submit`` and ``leased_index``.
+    """
+
+    server_id: int
+    # The leader takes no new writes while one waits longer than this for its majority.
+    replication_timeout_s: float
+
+    def post(self, event: Any) -> None:
+        """Put an event into the server loop's inbox."""
+
+    def post_applied(self, index: int) -> None:
+        """Tell the server loop up to which index the log is applied."""
+
+    def submit(self, task: Task) -> None:
+        """Run a task in the state machine's thread, and ``StateMachine.turn`` after it."""
+
+    def leased_index(self) -> int:
+        """The index that a read must include while this leader has a lease; else -1."""
+
+    def voters(self) -> Collection[int]: ...
+
+    def witnesses(self) -> Collection[int]: ...
+
+    def member_formats(self) -> tuple[int, bool]:
+        """The newest format that all members read, and whether all have the same one."""
+
+    def free_bytes(self) -> int:
+        """The number of free bytes on the disk of the data directory."""
+
+    def free_memory(self, done: Callable[[], None]) -> None:
+        """Return the memory that is not in use to the operating system, and then call ``done``."""
+
+    def erase(self, database: int | None, after: int, done: Callable[..., None]) -> None:
+        """Queue an erasure of deleted data (``server/repair/erasure.py``)."""
+
+    def new_id(self) -> str:
+        """Draw 32 hexadecimal digits, to name a new cluster or a restore."""
+
+    def cluster_changed(self, cluster_id: str, log_format: int) -> None: ...
+
+    def diverged(self, divergence: Divergence) -> None:
+        """Record that this server's graph has diverged. The caller then raises ``Diverged``."""
+
+    def send_image(self, peer: int, wanted: ImageWanted) -> None:
+        """Send a piece of a snapshot to a witness, or to a server in quarantine."""

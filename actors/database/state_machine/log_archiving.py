@@ -1,0 +1,156 @@
+"""Archiving the log: what the leader does for ``BACKUP LOG``.
+
+An archive outside of the cluster asks for the committed entries behind those that it has, again and
+again, and says up to where it has them safely. From time to time the leader notes that in the log
+(``log_commands.LogArchived``). So all servers keep what is not archived yet, up to a limit
+(``storage/compaction.py``), and another leader goes on where this one was. The notes have a time
+like all entries: an archive that has one is complete up to then, even if nobody writes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+from rayft.actors.base.formats import TIMED_ENTRIES, require
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.committed_entries import EntriesAsked, EntriesFound
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import LogArchived
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.log_file import encode_entries
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+from rayft.graph.errors import GraphError
+
+__all__ = ["LogArchiving"]
+
+# The greatest number of bytes of the log in one answer.
+PIECE_BYTES = 2 * 2**20
+# The interval between two ``LogArchived`` entries. All servers write and sync each one.
+NOTE_SECONDS = 20.0
+# An archive that is behind by more is reported, but not for ever: it may have been given up.
+LATE_SECONDS, GIVEN_UP_SECONDS = 300.0, 24 * 3600.0
+_P = PrivilegeAction
+_NOWHERE = 1 << 62
+_PACKER = Packer()
+
+
+class LogArchiving:
+    """Answers BackupLog requests. It belongs to the state machine's thread."""
+
+    def __init__(self, replica: Replica, executor: Executor, writer: Writer, host: Host) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._runtime = executor.runtime
+        self._writer = writer
+        self._host = host
+        self._pending: LogArchived | None = (
+            None  # since the last note; the least, if several archive
+        )
+        self._proposed_at = -NOTE_SECONDS
+        self.lost = 0  # what followed this index was dropped before it was archived
+
+    def submit(self, context: RequestContext) -> None:
+        """Answer BACKUP LOG with the cluster's id, the log's start and committed entries."""
+        replica, executor = self._replica, self._executor
+        if not replica.leads_in(context.request.term):
+            executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
+            return
+        try:
+            require(TIMED_ENTRIES, replica.format, "An archive of the log")
+            context.parameters = executor.parameters(context)
+            with_users = context.parameters.get("users") is True
+            for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE) if with_users else ():
+                executor.guard.require(context.request, action)
+            after = _number(context, "after", -1)
+            index, time_ms = (_number(context, name) for name in ("archived", "archived_ms"))
+        except (GraphError, BoltError) as error:
+            executor.fail(context, error)
+            return
+        # Who has more than there is keeps another cluster's log, and learns it from the answer.
+        if 0 < index <= replica.applied_index:
+            self._note(LogArchived(index, time_ms))
+        cluster_id, whole_index = replica.cluster_id, replica.whole_index
+
+        def answer(found: EntriesFound) -> None:
+            entries = found.entries or () if with_users else _without_users(found)
+            packed = None if found.entries is None else encode_entries(entries)
+            row = [cluster_id, min(found.begin, whole_index), packed]
+            body = _PACKER.pack([["cluster", "begin", "entries"], [row]])
+            executor.reply(context, context.reply(body=body))
+
+        self._host.post(
+            EntriesAsked(
+                _NOWHERE if after < 0 else after,
+                PIECE_BYTES,
+                lambda found: self._runtime.run_reads(lambda: answer(found)),
+            )
+        )
+
+    def _note(self, report: LogArchived) -> None:
+        if self._pending is None or report.index < self._pending.index:
+            self._pending = report
+        now = self._runtime.clock()
+        if now - self._proposed_at >= NOTE_SECONDS and self._writer.has_room():
+            self._proposed_at = now
+            self._writer.propose(log_commands.encode_archived(self._pending))
+            self._pending = None
+
+    @property
+    def awaited_index(self) -> int:
+        """The last entry that an archive has; 0 if there is none, or it seems to be given up."""
+        archived = self._replica.archived
+        behind = self._runtime.time_of_day() - archived.time_ms / 1000
+        return archived.index if behind < GIVEN_UP_SECONDS else 0
+
+    @property
+    def health(self) -> str:
+        """A warning for the server's health if the log archive lags behind; otherwise empty."""
+        archived = self._replica.archived
+        behind = self._runtime.time_of_day() - archived.time_ms / 1000
+        if not self._replica.leading_term or not LATE_SECONDS < behind < GIVEN_UP_SECONDS:
+            return ""
+        since = datetime.fromtimestamp(archived.time_ms // 1000, UTC)
+        text = f"the log is archived only up to {since:%Y-%m-%d %H:%M:%S} UTC"
+        if self.lost == archived.index:
+            return (
+                f"{text}, and a part behind that is lost: no moment from then until the next "
+                "backup can be restored"
+            )
+        return f"{text}: see what `memgraph_ha backup` says"
+
+
+def _without_users(found: EntriesFound) -> Iterator[Entry]:
+    """Yield the entries with changes of users blanked out, to keep password hashes out."""
+    first = found.first_fragment
+    for entry in found.entries or ():
+        first = first or entry  # the later entries of a long command may begin with any bytes
+        is_command = entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND)
+        if not is_command or not log_commands.is_about_users(first.data):
+            yield entry
+        elif entry is first:
+            _, time_ms = log_commands.join([entry.data])
+            ((_, nothing),) = log_commands.split(log_commands.DIGEST_ASKED, time_ms)
+            yield entry._replace(data=nothing)
+        else:
+            yield entry._replace(data=b"")
+        if entry.kind != EntryKind.FRAGMENT:
+            first = None
+
+
+def _number(context: RequestContext, name: str, least: int = 0) -> int:
+    value = context.parameters.get(name)
+    if type(value) is not int or value < least:
+        raise GraphError(
+            f"${name} must be an Integer of at least {least}. Nothing was done.",
+            code=codes.STATEMENT_ARGUMENT_ERROR,
+        )
+    return value

@@ -1,0 +1,229 @@
+"""The replicated tables of transaction outcomes, by request id and by idempotency key.
+
+*By our own ids.* Every committed transaction leaves its id here, on every server and in every
+snapshot, until the gateway that sent it says (with a later request) that its client has been
+answered. After the loss of a leader the gateway asks the next one: an id that is not here when that
+leader has committed an entry of its own term was not committed and never will be (Raft
+dissertation, 6.3).
+
+*By idempotency keys.* A client may give its transaction a key, called its name here, and ask what
+became of it at any later time, over any connection. Here an absent name does not yet say "never",
+because the transaction may still be on its way; so the question settles it: the leader puts a
+tombstone through the log, and a transaction of that name that comes after it is refused. A name
+that was committed is not executed a second time.
+
+Bounded in both directions, by rules that depend on the log alone, so all servers forget alike.
+What was forgotten is never called "not committed": of it nothing is known any more.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from itertools import chain, takewhile
+
+from rayft.actors.database.state_machine.log_commands import Named, TransactionId
+
+__all__ = [
+    "GATEWAYS_MAX",
+    "IDS_MAX",
+    "IDS_PER_GATEWAY_MAX",
+    "NAMES_BYTES_MAX",
+    "NAMES_MAX",
+    "NAME_BYTES_MAX",
+    "NameTable",
+    "OutcomeTable",
+]
+
+# The number of gateway incarnations that are remembered; the least recent is forgotten first.
+GATEWAYS_MAX = 1024
+# Unacknowledged ids kept for one gateway: ten seconds of writing at 6,000 a second.
+IDS_PER_GATEWAY_MAX = 65_536
+# Of all gateways together; beyond it those of the one heard of least recently are forgotten.
+IDS_MAX = 1_048_576
+# The longest idempotency key: room for a UUID, an order number, a host and a time.
+NAME_BYTES_MAX = 128
+# Names remembered, and their bytes together; what was settled first is forgotten first. With 100
+# named transactions a second that is 20 minutes.
+NAMES_MAX = 131_072
+NAMES_BYTES_MAX = 8 * 2**20
+
+# A log that gets a million entries a second is full after nine years.
+_INDEX_BITS = 48
+_INDEX_MASK = (1 << _INDEX_BITS) - 1
+_AGAIN_MAX = (1 << 16) - 1
+
+_HEAD = struct.Struct("<?I")
+_GATEWAY = struct.Struct("<QQQI")
+_ID = struct.Struct("<QQ")
+_NAMES = struct.Struct("<QI")
+_NAME = struct.Struct("<Q?B")
+
+
+@dataclass(slots=True)
+class _Gateway:
+    floor: int = 0  # ids below are forgotten
+    heard_at: int = 0  # log index
+    # id -> log index, in log order; above its bits, how often the id came after the first time: a
+    # statement that commits as it goes has one id for all its batches.
+    committed: dict[int, int] = field(default_factory=dict)
+
+
+class NameTable:
+    """The outcomes of transactions by idempotency key. All servers record them in log order."""
+
+    def __init__(self) -> None:
+        self._names: dict[bytes, tuple[int, bool]] = {}  # (log index, done), in log order
+        self._bytes = 0
+        self.forgotten_to = 0  # log index; what was settled up to there may be forgotten
+
+    def record(self, named: Named, index: int) -> None:
+        """Record the outcome of a key, unless the key has one already."""
+        if named.name in self._names:
+            return
+        self._names[named.name] = (index, named.done)
+        self._bytes += len(named.name)
+        while len(self._names) > NAMES_MAX or self._bytes > NAMES_BYTES_MAX:
+            oldest = next(iter(self._names))
+            self.forgotten_to = self._names.pop(oldest)[0]
+            self._bytes -= len(oldest)
+
+    def find(self, name: bytes) -> tuple[int, bool] | None:
+        """The log index at which a key was settled and whether it committed, if known."""
+        return self._names.get(name)
+
+    def may_be_forgotten(self, since: int) -> bool:
+        """Whether an idempotency key first used after log index ``since`` may be forgotten."""
+        return self.forgotten_to > since
+
+    def encode(self) -> bytes:
+        parts = [_NAMES.pack(self.forgotten_to, len(self._names))]
+        for name, (index, done) in self._names.items():
+            parts.append(_NAME.pack(index, done, len(name)) + name)
+        return b"".join(parts)
+
+    @staticmethod
+    def decode(data: bytes) -> NameTable:
+        table = NameTable()
+        table.forgotten_to, count = _NAMES.unpack_from(data)
+        offset = _NAMES.size
+        for _ in range(count):
+            index, done, length = _NAME.unpack_from(data, offset)
+            offset += _NAME.size + length
+            table._names[data[offset - length : offset]] = (index, done)
+            table._bytes += length
+        return table
+
+
+class OutcomeTable:
+    """The committed transactions by gateway and request id. All servers record them in log order.
+
+    ``names`` holds the outcomes by idempotency key, and is saved in snapshots with this table.
+    """
+
+    def __init__(self) -> None:
+        self.names = NameTable()
+        self._gateways: dict[int, _Gateway] = {}
+        self._ids = 0  # of all gateways
+        self._forgot_gateways = False
+
+    def record(self, transactions: Iterable[TransactionId], index: int) -> None:
+        """Record the transactions that the log entry at ``index`` has committed."""
+        heard: dict[int, _Gateway] = {}
+        for key, identity, acknowledged in transactions:
+            gateway = heard.get(key)
+            if gateway is None:
+                gateway = heard[key] = self._hear(key, identity, index)
+            if identity in gateway.committed:
+                again = min((gateway.committed[identity] >> _INDEX_BITS) + 1, _AGAIN_MAX)
+                gateway.committed[identity] = index | again << _INDEX_BITS
+            else:
+                gateway.committed[identity] = index
+                self._ids += 1
+            if acknowledged > gateway.floor:
+                gateway.floor = acknowledged
+        for gateway in heard.values():
+            self._forget_answered(gateway)
+        while len(self._gateways) > GATEWAYS_MAX:
+            self._forget_gateway()
+        while self._ids > IDS_MAX:
+            self._forget_ids()
+
+    def _hear(self, key: int, identity: int, index: int) -> _Gateway:
+        gateway = self._gateways.get(key)
+        if gateway is None:
+            # It may be one that was forgotten. Its ids rise, so what is in question lies below.
+            gateway = self._gateways[key] = _Gateway(identity if self._forgot_gateways else 0)
+        gateway.heard_at = index
+        return gateway
+
+    def _forget_answered(self, gateway: _Gateway) -> None:
+        """Forget the ids that a gateway has acknowledged, and the oldest beyond the limit."""
+        committed = gateway.committed
+        while True:
+            answered = list(takewhile(gateway.floor.__gt__, committed))
+            for identity in answered:
+                del committed[identity]
+            self._ids -= len(answered)
+            if len(committed) <= IDS_PER_GATEWAY_MAX:
+                return
+            gateway.floor = next(iter(committed)) + 1
+
+    def find(self, gateway_id: int, transaction_id: int) -> int | bool | None:
+        """The log index of a committed transaction; None if not committed, False if forgotten."""
+        gateway = self._gateways.get(gateway_id)
+        if gateway is None:
+            return False if self._forgot_gateways else None
+        if transaction_id < gateway.floor:
+            return False
+        found = gateway.committed.get(transaction_id)
+        return None if found is None else found & _INDEX_MASK
+
+    def batches(self, gateway_id: int, transaction_id: int) -> int:
+        """How many transactions were committed under an id: several for CALL IN TRANSACTIONS."""
+        gateway = self._gateways.get(gateway_id)
+        found = None if gateway is None else gateway.committed.get(transaction_id)
+        return 0 if found is None else (found >> _INDEX_BITS) + 1
+
+    def encode(self) -> bytes:
+        parts = [_HEAD.pack(self._forgot_gateways, len(self._gateways))]
+        for identity, gateway in self._gateways.items():
+            committed = gateway.committed
+            parts.append(_GATEWAY.pack(identity, gateway.floor, gateway.heard_at, len(committed)))
+            numbers = chain.from_iterable(committed.items())
+            parts.append(struct.pack(f"<{2 * len(committed)}Q", *numbers))
+        parts.append(self.names.encode())
+        return b"".join(parts)
+
+    @staticmethod
+    def decode(data: bytes) -> OutcomeTable:
+        table = OutcomeTable()
+        table._forgot_gateways, count = _HEAD.unpack_from(data)
+        offset = _HEAD.size
+        for _ in range(count):
+            identity, floor, heard_at, ids = _GATEWAY.unpack_from(data, offset)
+            offset += _GATEWAY.size
+            end = offset + ids * _ID.size
+            pairs = _ID.iter_unpack(data[offset:end])
+            table._gateways[identity] = _Gateway(floor, heard_at, dict(pairs))
+            table._ids += ids
+            offset = end
+        if offset < len(data):  # snapshots of the first version end here
+            table.names = NameTable.decode(data[offset:])
+        return table
+
+    def _forget_gateway(self) -> None:
+        gone = self._gateways.pop(min(self._gateways, key=self._age))
+        self._ids -= len(gone.committed)
+        self._forgot_gateways = True
+
+    def _forget_ids(self) -> None:
+        oldest = min((i for i, g in self._gateways.items() if g.committed), key=self._age)
+        gateway = self._gateways[oldest]
+        gateway.floor = max(gateway.floor, max(gateway.committed) + 1)
+        self._ids -= len(gateway.committed)
+        gateway.committed.clear()
+
+    def _age(self, identity: int) -> tuple[int, int]:
+        return self._gateways[identity].heard_at, identity

@@ -1,0 +1,201 @@
+"""Quarantine: a server whose graph has diverged serves nobody until it has another one's state.
+
+What is wrong is the *state*, not the log: entries are checksummed on the disk, and that logs agree
+is Raft's own work. So such a server keeps its log, its term and its vote, goes on acknowledging
+entries and voting, and no promise that it ever gave is broken. But it serves nobody, takes no
+snapshots, and does not stand for election. The course of it:
+
+1. The state machine finds out (``divergence.py``), or a file of the newest snapshot turns out to be
+   damaged. A *case* is written to ``diverged.json``, and the process ends.
+2. The next start finds the case. The snapshots are moved to ``diverged-<time>/``, where the
+   operator may examine them; nothing is deleted. What the log follows on is kept in the case.
+3. Apart from the others, the server asks the leader for an image: a snapshot file that stands for
+   the log up to the verdict or further (the leader takes one for it), piece by piece
+   (``peer_messages.py``). It lands in ``rescue/`` and is checked as every snapshot is. If Raft
+   sends a snapshot meanwhile, because the server is behind, that does as well.
+4. When its own log has got as far as the image, the image becomes its snapshot, the case is closed,
+   and the process ends once more. The next start is an ordinary one.
+
+A server that comes to this more than ``CASES_MAX`` times has bad memory or a bad disk: it refuses
+to start until a person has looked.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, replace
+from typing import NoReturn
+
+from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Restart
+from rayft.actors.database.rpc.peer_messages import ImageChunk, Note
+from rayft.actors.database.state_machine.divergence import Divergence
+from rayft.actors.database.state_machine.log_only import LogOnlyMachine, SnapshotFetch
+from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.snapshots import SnapshotStore, mark_of
+from rayft.actors.raft.membership import Membership
+from rayft.actors.raft.messages import Entry
+
+__all__ = ["Case", "QuarantinedMachine", "is_open_case", "open_case", "resume"]
+
+CASES_MAX = 3
+FORMAT_VERSION = 1
+
+_FILE = "diverged.json"
+_RESCUE = "rescue"
+
+
+@dataclass(frozen=True, slots=True)
+class Case:
+    """The record of one divergence of this server's state, and of its repair in quarantine."""
+
+    time: str  # of day, when it was found
+    found: str  # what is wrong, for people
+    since: int  # an image must stand for the log up to here at least
+    folder: str  # where the files of that time are
+    base_index: int = -1  # what the log follows on: the newest snapshot; -1: not looked up yet
+    base_term: int = 0
+    base_membership: str = ""
+    aside: bool = False  # the files have been moved
+    image: str = ""  # name of the image, once it is here and good
+    closed: bool = False
+
+    def membership(self) -> Membership | None:
+        """The membership at the case's base index. Raises ``ValueError`` if it is damaged."""
+        encoded = self.base_membership
+        return Membership.decode(bytes.fromhex(encoded)) if encoded else None
+
+
+def open_case(disk: Disk, divergence: Divergence, time: str) -> None:
+    """Record on disk that this server's state is wrong. ``time`` is formatted as in file names."""
+    cases = _read(disk)
+    if cases and not cases[-1].closed:
+        return
+    cases.append(Case(time, divergence.found, divergence.since, f"diverged-{time}"))
+    _write(disk, cases)
+
+
+def resume(disk: Disk, snapshots: SnapshotStore) -> Case | None:
+    """At start-up, return the open case of quarantine, if any, and set its files aside.
+
+    Raises:
+        DirectoryRefused: this has happened too often, or the files cannot be used.
+    """
+    cases = _read(disk)
+    if not cases or cases[-1].closed:
+        return None
+    if len(cases) > CASES_MAX:
+        raise DirectoryRefused(_too_often(cases))
+    case = cases[-1]
+    if not case.aside:
+        if case.base_index < 0:
+            case = _with_base(case, snapshots)
+            _write(disk, [*cases[:-1], case])
+        snapshots.set_aside(case.folder)
+        case = replace(case, aside=True)
+        _write(disk, [*cases[:-1], case])
+    if case.image:
+        disk.make_directory(_RESCUE)
+        if case.image in disk.names(_RESCUE):
+            disk.rename(f"{_RESCUE}/{case.image}", f"{snapshots.directory}/{case.image}")
+        _write(disk, [*cases[:-1], replace(case, closed=True)])
+        return None
+    return case
+
+
+def is_open_case(disk: Disk) -> bool:
+    """Whether the server of this data directory must start in quarantine."""
+    cases = _read(disk)
+    return bool(cases) and not cases[-1].closed
+
+
+def _with_base(case: Case, snapshots: SnapshotStore) -> Case:
+    name = snapshots.newest()
+    if name is None:
+        return replace(case, base_index=0)
+    meta = snapshots.meta(name)
+    return replace(
+        case, base_index=meta.index, base_term=meta.term, base_membership=meta.membership
+    )
+
+
+def _read(disk: Disk) -> list[Case]:
+    try:
+        text = disk.read(_FILE)
+    except FileNotFoundError:
+        return []
+    try:
+        fields = json.loads(text)
+        if fields["format"] != FORMAT_VERSION:
+            raise ValueError(f"its format is {fields['format']}, not {FORMAT_VERSION}")
+        return [Case(**case) for case in fields["cases"]]
+    except (ValueError, TypeError, KeyError) as error:
+        raise DirectoryRefused(f"{_FILE} cannot be read ({error}). " + DAMAGED) from error
+
+
+def _write(disk: Disk, cases: Sequence[Case]) -> None:
+    fields = {"format": FORMAT_VERSION, "cases": [asdict(case) for case in cases]}
+    disk.replace(_FILE, (json.dumps(fields, indent=2) + "\n").encode())
+
+
+def _too_often(cases: Sequence[Case]) -> str:
+    folders = ", ".join(case.folder for case in cases[:-1])
+    return (
+        f"This server's state has been found wrong {len(cases)} times, the last time because "
+        f"{cases[-1].found}. Its memory or its disk may be faulty. Replace the server under a "
+        f"new id (REPLACE SERVER). Or, when you know the cause and it is gone, keep {folders} "
+        f"elsewhere, remove all but the last case from {_FILE}, and start it again."
+    )
+
+
+class QuarantinedMachine(LogOnlyMachine):
+    """The state machine of a server in quarantine: it refuses all requests and fetches a snapshot.
+
+    ``quarantine`` must be called before anything else. Raises ``Restart`` when it has a new state.
+    """
+
+    def quarantine(self, case: Case, disk: Disk, snapshots: SnapshotStore) -> None:
+        """Start fetching the snapshot that repairs a diverged state onto the server's disk."""
+        self._case = case
+        # Further than the verdict if the log behind it is gone: the two must meet.
+        self._at_least = max(case.since, case.base_index)
+        self._disk = disk
+        self._fetch = SnapshotFetch(disk, snapshots, _RESCUE, self.host.post, self._at_least)
+        self._begun = self._clock()
+
+    @property
+    def health(self) -> str:
+        fetched = self._fetch.offset
+        return f"diverged: {self._case.found}; fetching an image, {fetched} bytes so far"
+
+    def apply(self, entries: Sequence[Entry]) -> None:
+        for entry in entries:
+            self.replica.apply(entry)
+        self.host.post_applied(entries[-1].index)
+        self._maybe_close()
+
+    def restored(self) -> None:
+        """End the quarantine if the snapshot that Raft has installed is new enough."""
+        if self.replica.applied_index >= self._at_least:
+            self._close("")
+
+    def on_peer_note(self, peer: int, note: Note) -> None:
+        if isinstance(note, ImageChunk) and peer == self._leader:
+            self._fetch.take(note, peer, self._clock())
+            self._maybe_close()
+
+    def sweep(self, now: float) -> None:
+        self._fetch.sweep(self._leader, now)
+
+    def _maybe_close(self) -> None:
+        """End the quarantine once the snapshot is fetched and the log has reached its index."""
+        name = self._fetch.name
+        if name and mark_of(name)[0] <= self.replica.applied_index:
+            self._close(name)
+
+    def _close(self, image: str) -> NoReturn:
+        cases = _read(self._disk)
+        case = replace(self._case, image=image, closed=not image)
+        _write(self._disk, [*cases[:-1], case])
+        seconds = round(self._clock() - self._begun, 3)
+        raise Restart(f"it has taken the state of another server, after {seconds} s")

@@ -1,0 +1,333 @@
+"""Makes requests wait until this server has a view of the graph that is new enough for them.
+
+A request first learns which log index its view must include, and then waits until that is applied.
+
+    on the leader    the commit index, once a majority has confirmed that this server leads; at
+                     once while the leader has a lease (``raft/lease.py``)
+    on any server    its bookmark, once this server's graph is new enough (``freshness.py``)
+
+A read that allows no staleness is linearizable either way: a follower asks the leader for its read
+index, and one question serves all reads that wait. If that fails the read is refused, and its
+gateway asks the leader.
+
+The leader publishes each new view, so a request that needs nothing newer goes on in the thread that
+has it at hand. It does not wait for a write that the state machine's thread is executing.
+
+The name of a request's database is resolved in the state that the request gets. So a read on a
+follower finds a database that was created or replaced before the read began.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Sequence
+from itertools import count
+from math import inf
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import ANY_STALENESS, Backup, StateRequest
+from rayft.actors.database.state_machine.events import ReadRequest
+from rayft.actors.database.state_machine.freshness import Freshness
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.graph.errors import CorruptionError, GraphError
+
+__all__ = ["Reading"]
+
+
+class Reading:
+    """The requests that wait for a view. Each gets its ``on_view`` called, or is refused.
+
+    Any thread may call ``submit``, ``confirmed``, ``refused`` and ``shed``. The rest belongs to the
+    state machine's thread.
+    """
+
+    def __init__(self, replica: Replica, executor: Executor, host: Host) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._host = host
+        self._clock = executor.runtime.clock
+        self._started = self._clock()
+        self.found_in_log = (0, 0)  # at the start: the last index, and its term
+        self.found_committed = 0  # at the start: an index up to which the log was committed
+        self.freshness = Freshness(self._ask, self._clock)
+        self._tokens = count(1)
+        self._unconfirmed: dict[int, Sequence[RequestContext]] = {}  # by token
+        # Each with the number of the first question to the leader that left after it came.
+        self._too_old: list[tuple[int, RequestContext]] = []
+        self._mutex = threading.Lock()
+        self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
+        self._arrived: deque[RequestContext] = deque()  # for the state machine's thread
+        self._applying_since: float | None = None
+        self._published_index = -1  # the applied index, for other threads
+
+    def submit(self, contexts: Sequence[RequestContext]) -> None:
+        """Accept read requests, and serve each once the graph is new enough for it."""
+        local: list[RequestContext] = []
+        on_leader: list[RequestContext] = []
+        for context in contexts:
+            (local if self._is_local(context) else on_leader).append(context)
+        if local:
+            self._arrived.extend(local)
+            self._host.submit(self._submit_local)
+            self.shed()
+        if on_leader:
+            self._confirm(on_leader)
+
+    def _is_local(self, context: RequestContext) -> bool:
+        """Whether a request can be served from this server's graph without asking a majority."""
+        request = context.request_as(StateRequest)
+        if not request.read_only or request.linearizable:
+            return type(request) is Backup
+        return _staleness_ms_max(context) != 0 or not self._replica.leading_term
+
+    # ----------------------------------------------------------------- on the leader
+
+    def _confirm(self, contexts: Sequence[RequestContext]) -> None:
+        index = self._host.leased_index()
+        if index >= 0:
+            self._await_index(index, contexts)
+            return
+        token = next(self._tokens)
+        self._unconfirmed[token] = contexts
+        self._host.post(ReadRequest(token))
+
+    def confirmed(self, reads: Sequence[tuple[int, int]]) -> None:
+        """Serve the reads of each token once its confirmed read index is applied."""
+        for token, index in reads:
+            self._await_index(index, self._unconfirmed.pop(token, ()))
+
+    def refused(self, tokens: Sequence[int]) -> None:
+        """Refuse the requests with these tokens, since this server does not lead."""
+        self._refuse([context for token in tokens for context in self._unconfirmed.pop(token, ())])
+
+    # ----------------------------------------------------------------- on any server
+
+    def begin_applying(self) -> None:
+        """Record that the state machine's thread is applying entries, until ``end_applying``."""
+        self._applying_since = self._clock()
+
+    def end_applying(self) -> None:
+        with self._mutex:
+            self._applying_since = None
+
+    def shed(self) -> None:
+        """Refuse the reads that wait behind a large entry, so that another server answers them."""
+        if self._applying_since is None:
+            return
+        with self._mutex:  # so the state machine's thread goes on applying, and touches no list
+            since = self._applying_since
+            if since is None or self._clock() - since < limits.APPLY_WAIT_SECONDS_MAX:
+                return
+            waiting = [self._arrived.popleft() for _ in range(len(self._arrived))]
+            waiting += [context for _, context in (*self._too_old, *self._unapplied)]
+            self._too_old, self._unapplied = [], []
+        self._refuse(waiting)
+
+    def _submit_local(self) -> None:
+        contexts = [self._arrived.popleft() for _ in range(len(self._arrived))]
+        if not contexts:
+            return
+        if not (self.is_current() or self._is_alone()):
+            self._refuse(contexts)
+            return
+        replica, next_question = self._replica, self.freshness.next_number
+        for context in contexts:
+            self._too_old.append((next_question, context))
+            if _bookmark(context) > replica.applied_index and not replica.leading_term:
+                self.freshness.ask(context.received)  # so that the commit index does not wait there
+        self.serve()
+
+    @property
+    def waits(self) -> bool:
+        """Whether a request waits for a newer graph. Any thread may ask."""
+        return bool(self._unapplied or self._too_old)
+
+    def is_current(self) -> bool:
+        """Whether the log that this server had at its start is applied again, or overwritten.
+
+        Before that this server would show an older state than it has shown before its restart.
+        """
+        index, term = self.found_in_log
+        return self._replica.applied_index >= index or self._replica.applied_term > term
+
+    def _is_alone(self) -> bool:
+        """Whether this server has restarted and has waited for a leader in vain.
+
+        Then the graph has at least what this server's log was known to be committed to. Only reads
+        that allow any staleness are content with that: all others wait for a leader's word.
+        """
+        return (
+            not self._replica.soft_state.leader
+            and self._replica.applied_index >= self.found_committed
+            and self._clock() - self._started >= limits.ALONE_SECONDS
+        )
+
+    def on_leader_index(self, note: FreshnessTold) -> None:
+        """Record the leader's read index, and serve the reads that waited for it."""
+        self.freshness.on_answer(note, self._replica.applied_index)
+        if note.unconfirmed:  # a leader of an older version has asked no majority
+            self._refuse_stale([pair for pair in self._too_old if _is_linearizable(pair[1])])
+        self.serve()
+
+    def leader_changed(self) -> None:
+        self.freshness.ask_anew()
+        self.serve()
+
+    def _check_freshness(self) -> None:
+        """Continue the reads for which the graph is new enough; ask the leader for the rest."""
+        freshness, leads = self.freshness, self._replica.leading_term
+        if leads:
+            freshness.leads()
+        fresh: list[RequestContext] = []
+        to_confirm: list[RequestContext] = []
+        waiting, self._too_old = self._too_old, []
+        since, question = -inf, 0
+        for number, context in waiting:
+            linearizable = _is_linearizable(context)
+            not_before = -inf if linearizable else self._not_before(context)
+            if linearizable and leads:
+                to_confirm.append(context)
+            elif freshness.confirmed >= number if linearizable else freshness.since >= not_before:
+                fresh.append(context)
+            else:
+                self._too_old.append((number, context))
+                since, question = max(since, not_before), number if linearizable else question
+        with self._mutex:
+            self._unapplied += [(_bookmark(context), context) for context in fresh]
+        if to_confirm:
+            self._confirm(to_confirm)
+        if self._too_old and not freshness.ask(since, question):
+            self._refuse_stale(self._too_old)
+
+    def _not_before(self, context: RequestContext) -> float:
+        """The time up to which acknowledged writes must be visible to a request."""
+        allowed = _staleness_ms_max(context)
+        if allowed == ANY_STALENESS:
+            return -inf
+        return context.received - (self._seconds_max() if allowed < 0 else allowed / 1000)
+
+    def _seconds_max(self) -> float:
+        return self._executor.settings.staleness_seconds_max or inf
+
+    def _ask(self, question: FreshnessAsked) -> bool:
+        leader = self._replica.soft_state.leader
+        if leader:
+            self._host.post(SendNote(leader, question))
+        return leader != 0
+
+    # ----------------------------------------------------------------- waiting for an index
+
+    def _await_index(self, index: int, contexts: Sequence[RequestContext]) -> None:
+        ready: list[tuple[RequestContext, View]] = []
+        unprepared = False
+        with self._mutex:
+            published = self._published_index
+            for context in contexts:
+                needed = max(index, _bookmark(context))
+                is_bound = context.bound_in in (None, self._executor.names_version)
+                view = context.database.leader_view
+                if needed > published or not is_bound or view is None:
+                    self._unapplied.append((needed, context))
+                    unprepared |= needed <= published
+                elif view.index >= published:
+                    ready.append((context, view))
+                else:  # the entries since then were about other databases
+                    later = View(view.root, published, view.term, view.version, view.ids)
+                    ready.append((context, later))
+        if unprepared:
+            self._host.submit(self.serve)
+        for context, view in ready:
+            _hand_out(context, view)
+
+    def serve(self) -> None:
+        """Publish the applied index, and hand views to the requests that it is new enough for."""
+        replica, executor = self._replica, self._executor
+        applied = replica.applied_index
+        self.freshness.applied(applied)
+        with self._mutex:
+            self._published_index = applied
+        if self._too_old:
+            self._check_freshness()
+        with self._mutex:
+            ready = [context for index, context in self._unapplied if index <= applied]
+            if ready:
+                self._unapplied = [pair for pair in self._unapplied if pair[0] > applied]
+        views: dict[Database, View] = {}
+        for context in ready:
+            if (refusal := executor.rebind(context)) is not None:
+                executor.reply(context, refusal)
+                continue
+            database = context.database
+            try:
+                if database not in views:
+                    views[database] = replica.committed_view(database)
+            except CorruptionError as error:  # a graph that cannot be opened stops no other one
+                executor.fail(context, error)
+                continue
+            _hand_out(context, views[database])
+
+    def sweep(self, now: float) -> None:
+        """Refuse the requests that have waited for too long."""
+        if not self._replica.leading_term and now - self.freshness.since > self._seconds_max() / 3:
+            self.freshness.ask(now)  # so that reads seldom have to wait
+        since = now - limits.FRESHNESS_SECONDS_MAX
+        self._refuse_stale([pair for pair in self._too_old if pair[1].received < since])
+        if self.waits:
+            self.serve()  # which asks again
+        with self._mutex:
+            late = [pair for pair in self._unapplied if _is_late(pair[1], now)]
+            self._unapplied = [pair for pair in self._unapplied if not _is_late(pair[1], now)]
+        for index, context in late:
+            error = GraphError(
+                f"This server has applied the log up to {self._replica.applied_index}, not yet up "
+                f"to {index}, which the request or its bookmark asks for. Nothing was done; try "
+                "again.",
+                code="Neo.TransientError.Transaction.BookmarkTimeout",
+            )
+            self._executor.fail(context, error)
+
+    def _refuse_stale(self, pairs: list[tuple[int, RequestContext]]) -> None:
+        """Refuse waiting requests as stale, so that their gateways ask another server."""
+        refused = dict.fromkeys(context for _, context in pairs)
+        self._too_old = [pair for pair in self._too_old if pair[1] not in refused]
+        self._refuse(list(refused), stale=True)
+
+    def _refuse(self, contexts: Sequence[RequestContext], *, stale: bool = False) -> None:
+        term = self._replica.soft_state.term
+        self._executor.reply_all(
+            [(c, Reply(c.request.id, Status.NOT_LEADER, term, stale=stale)) for c in contexts]
+        )
+
+
+def _hand_out(context: RequestContext, view: View) -> None:
+    assert context.on_view is not None, "the dispatcher says how a request goes on"
+    context.bound_in = None
+    context.on_view(context, view)
+
+
+def _bookmark(context: RequestContext) -> int:
+    """The log index that a request's view must include; 0 if the leader serves it anyway."""
+    request = context.request_as(StateRequest)
+    return request.bookmark if request.read_only or type(request) is Backup else 0
+
+
+def _staleness_ms_max(context: RequestContext) -> int:
+    request = context.request_as(StateRequest)
+    # A backup says of which log index it is, and is wanted most when a majority is lost.
+    is_any = type(request) is Backup and context.position is None
+    return ANY_STALENESS if is_any else request.staleness_ms_max
+
+
+def _is_linearizable(context: RequestContext) -> bool:
+    return _staleness_ms_max(context) == 0
+
+
+def _is_late(context: RequestContext, now: float) -> bool:
+    return min(context.deadline, context.received + limits.BOOKMARK_SECONDS_MAX) < now

@@ -1,0 +1,333 @@
+"""Making a cluster of one out of what a single server has left, when the majority is lost for good.
+
+Raft alone cannot do this, and rightly: a minority does not know what the others have acknowledged.
+So a person decides, on one surviving directory, with the server stopped, and this happens:
+
+1. The state is built from the newest snapshot and *all* entries of the log behind it, committed or
+   not: what this server has is kept, what it never got is lost.
+2. A new data set is written to ``recovering/``: a snapshot of that state, one term later, in which
+   this server is the only member, under a new cluster id; and a log that begins behind it.
+3. The old files are moved to ``before-recovery-<time>/``, the new ones take their places, and the
+   identity is written anew. All of it is listed in ``recovering/plan.json`` before the first file
+   is moved; should the power fail in between, the server refuses to start and the same command
+   goes on where it stopped.
+
+The new cluster id is what keeps the old members out, should they ever come back: they belong to
+another cluster. Ids that were used stay used; servers that are added get new ones.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import secrets
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+from rayft.actors.base import formats
+from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.database.execution.database import owner_of
+from rayft.actors.database.state_machine.quarantine import is_open_case
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.damage import DamageError, raise_damage
+from rayft.actors.database.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
+from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
+from rayft.actors.database.storage.wal import Recovered, WriteAheadLog
+from rayft.actors.raft.membership import MemberEntry, MemberRole, Membership
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
+from rayft.graph.storage.cdc.change_log import OFF
+
+__all__ = ["RECOVERING", "Findings", "Recovery"]
+
+RECOVERING = "recovering"
+_PLAN = f"{RECOVERING}/plan.json"
+_IDENTITY = "identity.json"
+_PARTS = ("raft", "snapshots")
+
+
+@dataclass(frozen=True, slots=True)
+class Findings:
+    """What recovery finds in a data directory, for the operator to confirm."""
+
+    server_id: int
+    cluster_id: str  # "" if it never knew
+    term: int
+    vote: int
+    snapshot: SnapshotMark
+    last_index: int
+    last_term: int
+    entries: int  # in the log, behind the snapshot
+    torn_bytes: int
+    membership: Membership | None  # the newest; None: only the configuration files say
+    interrupted: bool  # an earlier recovery was begun and not finished
+
+
+@dataclass(frozen=True, slots=True)
+class _Plan:
+    """The new cluster's id, and the folder to which the old files are moved."""
+
+    cluster_id: str
+    folder: str
+
+
+class Recovery:
+    """The recovery of one directory. It holds the directory's lock until ``close``.
+
+    Raises:
+        DirectoryRefused: in use, none of ours, damaged, or of a server whose state was found wrong.
+        CorruptionError: the log or the snapshot was written by a later version.
+        DiskFailure: a write failed; run it again.
+    """
+
+    def __init__(self, path: Path, server_id: int) -> None:
+        if DataDirectory.inspect(path, server_id) is None:
+            raise DirectoryRefused(f"{path} is not a data directory of rayft: nothing to recover.")
+        self.path = path
+        self.damaged: list[str] = []  # the databases that ``run`` could not bring along
+        self._lock = DataDirectory.lock(path)
+        try:
+            self._identity = self._read_identity(server_id)
+            self._disk = FileDisk(path)
+            if is_open_case(self._disk):
+                raise DirectoryRefused(
+                    f"{path}: the state of this server was found wrong (diverged.json), so nothing "
+                    "can be recovered from it. Use the directory of another server, or restore a "
+                    "backup into a new cluster."
+                )
+        except BaseException:
+            os.close(self._lock)
+            raise
+
+    def close(self) -> None:
+        os.close(self._lock)
+
+    def _read_identity(self, server_id: int) -> Identity:
+        identity = DataDirectory.inspect(self.path, server_id)
+        assert identity is not None
+        return identity
+
+    # ----------------------------------------------------------------- looking
+
+    def look(self) -> Findings:
+        """Inspect the data directory without changing it."""
+        identity = self._identity
+        if self._plan() is not None:
+            return Findings(
+                identity.server_id,
+                identity.cluster_id,
+                0,
+                0,
+                SnapshotMark(0, 0),
+                0,
+                0,
+                0,
+                0,
+                None,
+                interrupted=True,
+            )
+        recovered, restored = self._read()
+        entries, mark = restored.entries, restored.snapshot
+        return Findings(
+            identity.server_id,
+            identity.cluster_id,
+            recovered.hard_state.term,
+            recovered.hard_state.vote,
+            mark,
+            entries[-1].index if entries else mark.index,
+            entries[-1].term if entries else mark.term,
+            len(entries),
+            recovered.torn_bytes,
+            _newest_membership(restored),
+            interrupted=False,
+        )
+
+    def _read(self) -> tuple[Recovered, Restored]:
+        missing = [part for part in _PARTS if not (self.path / part).is_dir()]
+        if missing:
+            raise DirectoryRefused(f"{self.path} has no {' and no '.join(missing)} in it.")
+        disk = _ReadOnlyDisk(self.path)
+        recovered = WriteAheadLog(disk).open()
+        snapshots = SnapshotStore(disk)
+        mark, membership = SnapshotMark(0, 0), None
+        name = snapshots.newest()
+        try:
+            if name is not None:
+                meta = snapshots.meta(name)
+                mark = SnapshotMark(meta.index, meta.term)
+                membership = meta.decoded_membership()
+            restored = Restored.from_disk(recovered.hard_state, mark, recovered.entries, membership)
+        except ValueError as error:
+            raise DirectoryRefused(f"{self.path}: {error}") from error
+        return recovered, restored
+
+    # ----------------------------------------------------------------- doing
+
+    def run(self, time: str) -> str:
+        """Turn the directory into a cluster of one, and return the new cluster id.
+
+        ``time`` is the time of day, as it appears in the name of the folder for the old files.
+        """
+        plan = self._plan()
+        if plan is None:
+            plan = _Plan(secrets.token_hex(16), f"before-recovery-{time}")
+            self._build(plan)
+        self._swap(plan)
+        return plan.cluster_id
+
+    def _build(self, plan: _Plan) -> None:
+        """Write the recovered snapshot and log to a new folder, and the plan file last of all."""
+        disk, me = self._disk, self._identity.server_id
+        recovered, restored = self._read()
+        replica = self._state(restored)
+        index = replica.applied_index
+        term = max(recovered.hard_state.term, replica.applied_term) + 1
+        membership = _alone(me, _newest_membership(restored))
+        # What a new leader's first entry does: it ends a large transaction that is not complete.
+        replica.apply(Entry(index + 1, term, EntryKind.NOOP, b""))
+        replica.apply(Entry(index + 2, term, EntryKind.CONFIG, membership.encode()))
+        replica.cluster_id = plan.cluster_id
+        # Changes may be lost that others have read: their positions are not taken for new ones.
+        for database in replica.databases:
+            if database.record.capture != OFF:
+                with suppress(DamageError):  # it cannot be copied either
+                    head = database.head
+                    head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
+                    database.set_view_to_head()
+                    database.set_changed()
+        for part in ("", *_PARTS):
+            _empty(disk, f"{RECOVERING}/{part}".rstrip("/"))
+        meta = self._save(replica, SnapshotStore(disk, f"{RECOVERING}/snapshots"))
+        wal = WriteAheadLog(disk, f"{RECOVERING}/raft")
+        wal.open()
+        wal.append(HardState(term, me), (), SnapshotMark(meta.index, meta.term))
+        wal.sync()
+        wal.close()
+        disk.replace(_PLAN, json.dumps(asdict(plan)).encode())
+
+    def _save(self, replica: Replica, snapshots: SnapshotStore) -> SnapshotMeta:
+        """Write a snapshot, in which damaged databases are suspended and have no graphs."""
+        databases = replica.databases
+        while True:
+            captured = replica.capture()
+            assert captured is not None
+            meta, roots = captured
+            whole = {n: root for n, root in roots.items() if owner_of(n) not in databases.suspended}
+            try:
+                snapshots.write(meta, whole)
+            except DamageError as error:
+                if error.graph is None or (damaged := databases.get(owner_of(error.graph))) is None:
+                    raise
+                databases.suspend(damaged)
+            else:
+                self.damaged = [database.name for database in databases if database.is_suspended]
+                return meta
+
+    def _state(self, restored: Restored) -> Replica:
+        replica = Replica()
+        snapshots = SnapshotStore(_ReadOnlyDisk(self.path))
+        name = snapshots.newest()
+        if name is not None:
+            meta, roots = snapshots.read(name)
+            if meta.log_format >= formats.REPAIR:
+                snapshots.blocks.damage.on_missing = raise_damage
+            replica.restore(meta, roots)
+        for entry in restored.entries:
+            replica.apply(entry)
+        return replica
+
+    def _swap(self, plan: _Plan) -> None:
+        """Put the new files in the place of the old ones; may be done again from any point."""
+        disk, path = self._disk, self.path
+        disk.make_directory(plan.folder)
+        if not (path / plan.folder / _IDENTITY).exists():
+            disk.replace(f"{plan.folder}/{_IDENTITY}", (path / _IDENTITY).read_bytes())
+        for part in _PARTS:
+            if not (path / RECOVERING / part).exists():
+                continue
+            if (path / part).exists():
+                disk.rename(part, f"{plan.folder}/{part}")
+            disk.rename(f"{RECOVERING}/{part}", part)
+        identity = replace(
+            self._identity,
+            format=FORMAT_VERSION,
+            cluster_id=plan.cluster_id,
+            directory=secrets.token_hex(8),
+            removed=False,
+            peers={},
+            witness=False,  # its files suit a server with a graph as well
+        )
+        disk.replace(_IDENTITY, identity.encode())
+        disk.remove(_PLAN)
+        (path / RECOVERING).rmdir()
+
+    def _plan(self) -> _Plan | None:
+        try:
+            return _Plan(**json.loads(self._disk.read(_PLAN)))
+        except FileNotFoundError:
+            return None
+
+
+def _newest_membership(restored: Restored) -> Membership | None:
+    for entry in reversed(restored.entries):
+        if entry.kind is EntryKind.CONFIG:
+            return Membership.decode(entry.data)
+    return restored.membership
+
+
+def _alone(server_id: int, before: Membership | None) -> Membership:
+    """A membership with this server as its only voter. Its address is recorded when it leads."""
+    me = MemberEntry(server_id, MemberRole.VOTER)
+    last_used_id = max(server_id, before.last_used_id if before else 0)
+    return Membership((me,), last_used_id)
+
+
+def _empty(disk: FileDisk, directory: str) -> None:
+    """Make a directory, or empty it of what an interrupted attempt left there."""
+    disk.make_directory(directory)
+    for name in disk.names(directory):
+        if (disk.root / directory / name).is_file():
+            disk.remove(f"{directory}/{name}")
+
+
+class _MemoryFile:
+    """A file that discards what is written to it."""
+
+    def __init__(self, size: int) -> None:
+        self._size = size
+
+    def write(self, data: bytes) -> None:
+        self._size += len(data)
+
+    def sync(self) -> None:
+        pass
+
+    def size(self) -> int:
+        return self._size
+
+    def close(self) -> None:
+        pass
+
+
+class _ReadOnlyDisk(FileDisk):
+    """A disk that reads the real files and ignores all changes."""
+
+    def make_directory(self, path: str) -> None:
+        pass
+
+    def append(self, path: str) -> _MemoryFile:
+        return _MemoryFile(self.size(path) if (self.root / path).exists() else 0)
+
+    def truncate(self, path: str, size: int) -> None:
+        pass
+
+    def rename(self, source: str, target: str) -> None:
+        pass
+
+    def remove(self, path: str) -> None:
+        pass
+
+    def replace(self, path: str, data: bytes) -> None:
+        pass

@@ -1,0 +1,628 @@
+"""The state machine of one server: graph roots, applied index, outcomes.
+
+A plain class that knows nothing of who feeds it: log entries come in, one at a time and in order;
+roots come out. One thread owns it.
+
+Each graph is in a ``Database``. On the leader, a batch of writes is executed on the heads of its
+databases, proposed, and becomes a *speculation*: their roots after the batch, waiting for its
+entry. When the entry comes back committed, those roots are the new views, and nothing is applied
+twice. When leadership is lost the speculations are dropped and the heads go back to the views. If
+some of their entries are committed after all, they arrive through the log like anybody else's.
+
+A graph has a UUID, which element ids show. It stays with the data: a snapshot, a backup and a
+recovered cluster keep it. The first database has the id of the cluster that it began in, from
+format 3 of the log on (``formats.ELEMENT_IDS``), on all servers from the same entry on.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import repeat
+from typing import Any
+from uuid import UUID
+
+from msgspec import convert, structs, to_builtins
+
+from rayft.actors.base import formats
+from rayft.actors.base.errors import Outdated
+from rayft.actors.database.auth.identities import moved_homes
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import FIRST, Directory, DirectoryChange
+from rayft.actors.database.databases.standby_reports import Reports, StandbyReport, with_report
+from rayft.actors.database.execution.database import Database, Databases, View
+from rayft.actors.database.past.past import reset_root
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.staging import StagedBytes
+from rayft.actors.database.state_machine.log_commands import (
+    BranchMerged,
+    ClusterNamed,
+    Command,
+    DatabasesChanged,
+    DigestAgreed,
+    DigestAsked,
+    FormatRaised,
+    FunctionChanged,
+    LanguageChanged,
+    LogArchived,
+    Named,
+    PastChanged,
+    RestoredBranches,
+    RestoreDropped,
+    RestoreEnded,
+    RestorePart,
+    StagedPart,
+    StandbyReported,
+    TransactionId,
+    Transactions,
+    UsersChanged,
+)
+from rayft.actors.database.state_machine.outcomes import OutcomeTable
+from rayft.actors.database.state_machine.restore_parts import RestoreParts
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.roots import Roots, opened
+from rayft.actors.database.storage.snapshots import FORMATS, SnapshotMeta
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.raft.ready import Role, SoftState
+from rayft.graph.branches.sharing import index_from, unfilled_index
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set_codec import decode as decode_write_set
+
+__all__ = ["Replica", "Speculation"]
+
+
+@dataclass(slots=True)
+class Speculation:
+    """A command that the leader has executed on the head and proposed, until it commits."""
+
+    views: Mapping[Database, tuple[Root, int]]  # of the databases that it wrote, with versions
+    version: int  # rises with every speculation
+    payload: bytes
+    proposed_at: float
+    answers: Sequence[Any]  # see ``commit/entry.py``
+    ids: Sequence[TransactionId]
+    keys: Mapping[bytes, bool]  # the idempotency keys that it settles: committed, or never
+
+
+class Replica:
+    """A server's replicated state. One thread owns it; any may read the roots it hands out.
+
+    ``newest_format`` is the newest format of log entries that it reads (``formats.py``).
+    """
+
+    loads_graphs = True  # whether ``restore`` uses a snapshot's roots
+    has_branches = True  # false where a log is replayed on a backup, which may lack them
+
+    def __init__(self, newest_format: int = formats.NEWEST) -> None:
+        self.newest_format = newest_format
+        self.format = formats.OLDEST  # in force: what the entries may be that come next
+        self.databases = Databases()
+        self.pasts = self.databases.pasts
+        self.applied_index = 0
+        self.applied_term = 0
+        self.cluster_id = ""
+        self.membership = b""  # of the last CONFIG entry that was applied, as it stood there
+        self.outcomes = OutcomeTable()
+        self.soft_state = SoftState(Role.FOLLOWER, 0, 0)  # who leads, as far as is known here
+        self.leading_term = 0  # the term in which this server may execute writes; 0: it may not
+        self.pending: deque[Speculation] = deque()
+        self.version = 0  # of the newest speculation
+        self.exchange_count = 0  # how often a head was replaced by a graph of another descent
+        # What the entry applied last says about digests of the graph.
+        self.check: DigestAsked | DigestAgreed | None = None
+        self.restore_parts = RestoreParts()
+        self.staged = StagedBytes()
+        # What users have registered, by name; never changed in place.
+        self.functions: Mapping[str, bytes] = {}
+        self.users = Users()
+        self.archived = LogArchived(0, 0)
+        self.standby: Reports = {}  # never changed in place
+        self._led: dict[Database, None] = {}  # those that this leader has used in its term
+        self._fragments: list[bytes] = []
+        self._time_ms = 0  # when the command that is being applied was proposed
+        self._command_after = 0  # the index before its first entry
+
+    # ----------------------------------------------------------------- reading
+
+    @property
+    def database(self) -> Database:
+        """The default database."""
+        return self.databases.default
+
+    def committed_view(self, database: Database) -> View:
+        """A database's graph as of ``applied_index``."""
+        self.take_lead(database)
+        return View(
+            database.view(),
+            self.applied_index,
+            self.leading_term,
+            database.view_version,
+            database.ids,
+        )
+
+    def _numbered(self, number: int) -> Database:
+        database = self.databases.get(number)
+        if database is None:
+            raise GraphError(f"this server has no database with the number {number}")
+        return database
+
+    @property
+    def command_index(self) -> int:
+        """The newest applied index that is not in the middle of a fragmented command."""
+        return self.applied_index - len(self._fragments)
+
+    @property
+    def whole_index(self) -> int:
+        """The newest applied index behind which no entry needs an earlier one's bytes."""
+        return self.staged.after if self.staged.size else self.command_index
+
+    # ----------------------------------------------------------------- the log
+
+    def apply(self, entry: Entry) -> Speculation | None:
+        """Apply one committed entry, and return the speculation that it completes, if any."""
+        assert entry.index == self.applied_index + 1
+        self.applied_index = entry.index
+        self.applied_term = entry.term
+        self.check = None
+        ours = bool(self.pending) and entry.term == self.leading_term
+        if entry.kind is EntryKind.CONFIG:
+            self.membership = entry.data
+        elif entry.kind is EntryKind.NOOP:
+            self._fragments.clear()  # what a lost leader left unfinished
+            self.staged.clear()
+            self.restore_parts.clear()
+        elif entry.kind is EntryKind.FRAGMENT:
+            # Kept even if ours: leadership may be lost before the command is complete.
+            self._fragments.append(entry.data)
+        elif ours:
+            return self._complete(entry)
+        else:
+            payload, self._time_ms = log_commands.join([*self._fragments, entry.data])
+            self._end_fragments()
+            self._apply_payload(payload, entry.index)
+        return None
+
+    def _end_fragments(self) -> None:
+        self._command_after = self.command_index - 1
+        self._fragments.clear()
+
+    def _complete(self, entry: Entry) -> Speculation:
+        self._time_ms = log_commands.time_of(self._fragments[0] if self._fragments else entry.data)
+        self._end_fragments()
+        speculation = self.pending.popleft()
+        for database, (root, version) in speculation.views.items():
+            database.set_view(root, version, entry.index, entry.term)
+            self.databases.written(database, root)
+        self.outcomes.record(speculation.ids, entry.index)
+        for name, done in speculation.keys.items():
+            self.outcomes.names.record(Named(name, done), entry.index)
+        if not speculation.ids:  # it may be something else than transactions
+            command = log_commands.decode(speculation.payload, self.newest_format)
+            self._apply_command(command, entry.index, ours=True)
+        elif self.pasts and any(self.pasts.get(one.record.number) for one in speculation.views):
+            command = self._decode(speculation.payload)
+            assert isinstance(command, Transactions), "only a batch has ids"
+            self._record(command.write_sets, command.databases or repeat(0), ours=True)
+        elif self.staged.size and log_commands.is_staged_transactions(speculation.payload):
+            self.staged.clear()
+        return speculation
+
+    def _decode(self, payload: bytes) -> Command:
+        """Decode a command that is being applied, and put a staged write set in its place."""
+        command = log_commands.decode(payload, self.newest_format)
+        if isinstance(command, Transactions) and command.staged_bytes:
+            write_sets = (self.staged.take(command.staged_bytes), *command.write_sets[1:])
+            return replace(command, write_sets=write_sets)
+        return command
+
+    def _apply_payload(self, payload: bytes, index: int) -> None:
+        command = self._decode(payload)
+        if not isinstance(command, Transactions):
+            self._apply_command(command, index)
+            return
+        numbers = command.databases or repeat(0)
+        for number, encoded in _by_number(command.write_sets, numbers).items():
+            if self.has_branches or self.databases.get(number) is not None:
+                self._apply_write_sets(self._numbered(number), encoded)
+        if self.pasts:
+            self._record(command.write_sets, numbers)
+        self.outcomes.record(command.ids, index)
+        for named in command.names:
+            self.outcomes.names.record(named, index)
+
+    def _record(
+        self, write_sets: Sequence[bytes], numbers: Iterable[int], *, ours: bool = False
+    ) -> None:
+        """Enter an entry's applied write sets into the pasts of their databases."""
+        for number, own in _by_number(write_sets, numbers).items():
+            if (past := self.pasts.to_change(number)) is not None:
+                database = self._numbered(number)
+                root = database.view() if ours else database.head  # a view would cost a fork
+                past.record(self.applied_index, self._time_ms, own, root)
+
+    def _apply_write_sets(self, database: Database, write_sets: Sequence[bytes]) -> None:
+        if not database.is_suspended:
+            try:
+                for encoded in write_sets:
+                    write_set = decode_write_set(encoded)
+                    write_set.is_checked = True
+                    database.apply(write_set, encoded)
+                self._show_head(database)
+                return
+            except DamageError:
+                self.databases.suspend(database)
+        for encoded in write_sets if database.parent is not None else ():
+            database.skip(decode_write_set(encoded))
+
+    @contextmanager
+    def _unless_damaged(self, database: Database) -> Iterator[None]:
+        """Suspend a database if its part of an entry needs a damaged block. The rest is applied."""
+        try:
+            yield
+        except DamageError:
+            self.databases.suspend(database)
+
+    def _show_head(self, database: Database) -> None:
+        """Make a database's head its committed graph, after an entry of another leader."""
+        database.set_view_to_head()
+        self.databases.written(database, database.head)
+
+    def _apply_command(self, command: Command, index: int, *, ours: bool = False) -> None:
+        """Apply a command that is not a transaction.
+
+        ``ours`` says that this leader proposed it, so that its graph is in the view already.
+        """
+        if isinstance(command, StagedPart):
+            self.staged.add(command, self._command_after)
+        elif isinstance(command, RestorePart):
+            self.restore_parts.add(command)
+        elif isinstance(command, RestoreEnded):
+            if command.capture or not ours:
+                self._end_restore(command)
+            self.databases.restored_count += 1
+            self._begin_past(command.database)  # the ids of the backup mean other things
+            if command.branches is not None:
+                self._restore_branches(self._numbered(command.database), command.branches, index)
+            self.restore_parts.clear()
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, StandbyReported):
+            self.standby = with_report(self.standby, command.report, self.databases.directory)
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, FunctionChanged):
+            others = {n: r for n, r in self.functions.items() if n != command.name}
+            added = {command.name: command.registration} if command.registration else {}
+            self.functions = {**others, **added}
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, UsersChanged):
+            self.users = self.users.changed(command.change, index)
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, LanguageChanged):
+            record = structs.replace(self._numbered(0).record, language=command.version)
+            self.databases.change(DirectoryChange((record,)))
+            self.outcomes.record([command.transaction], index)
+        elif isinstance(command, DatabasesChanged):
+            self._change_databases(command, index)
+        elif isinstance(command, BranchMerged):
+            if command.write_sets and not ours:
+                self._apply_write_sets(self._numbered(command.parent), command.write_sets)
+            self._record(command.write_sets, repeat(command.parent), ours=ours)
+            self._change_databases(command.renewal, index)
+        elif isinstance(command, PastChanged):
+            self._change_pasts(command, index, ours=ours)
+        elif isinstance(command, RestoreDropped):
+            self.restore_parts.clear()
+        elif isinstance(command, LogArchived):
+            self.archived = command
+        elif isinstance(command, ClusterNamed):
+            self.cluster_id = self.cluster_id or command.cluster_id
+            self._raise_format(command.format)
+        elif isinstance(command, FormatRaised):
+            self._raise_format(command.format)
+        elif isinstance(command, (DigestAsked, DigestAgreed)):
+            self.check = command
+
+    def _restore_branches(self, parent: Database, branches: RestoredBranches, index: int) -> None:
+        self._change_databases(DatabasesChanged(branches.change, log_commands.NOBODY), index)
+        pairs = zip(branches.tops[::2], branches.tops[1::2], strict=True)
+        for record, tops in zip(branches.change.stored, pairs, strict=True):
+            if (branch := self.databases.get(record.number)) is None:
+                continue
+            with self._unless_damaged(branch):  # a base is never suspended without its branch
+                for number, top in zip((~record.number, record.number), tops, strict=True):
+                    database = self._numbered(number)
+                    lend = unfilled_index if number < 0 else partial(index_from, parent.head)
+                    database.reset(database.record, self.restore_parts.branch(top, lend))
+                    parent.note_branch_ids(database.view())
+        if parent.ids is not None:  # the leader has held all writes for this entry
+            parent.ids.skip_to(*parent.branch_ids)
+        for record in branches.change.stored:
+            self._begin_past(record.number)
+
+    def _without_missing_branches(self, change: DirectoryChange) -> DirectoryChange:
+        stored = tuple(record for record in change.stored if not record.is_branch)
+        dropped = tuple(number for number in change.dropped if self.databases.get(number))
+        return structs.replace(change, stored=stored, dropped=dropped)
+
+    def _change_databases(self, command: DatabasesChanged, index: int) -> None:
+        change = command.change
+        if not self.has_branches:
+            change = self._without_missing_branches(change)
+        for number in change.dropped:
+            self._led.pop(self._numbered(number), None)
+            self.pasts.end(number)
+
+        def origin() -> Root | None:
+            if not change.as_of or change.stored[0].parent is None:
+                return None
+            parent = self._numbered(change.stored[0].parent)
+            return self.pasts.root_at(parent.record, change.as_of, parent.view())
+
+        if self.format >= formats.IDENTITIES:
+            self.users = moved_homes(self.users, self.databases.directory, change)
+        self.databases.change(change, origin)
+        for record in change.stored:
+            if bool(record.past_seconds) != (self.pasts.get(record.number) is not None):
+                self._begin_past(record.number)
+        if command.transaction.gateway:  # otherwise branches have expired
+            self.outcomes.record([command.transaction], index)
+
+    def _begin_past(self, number: int) -> None:
+        """Erase a database's past. If it keeps one, that begins with its committed graph."""
+        self.pasts.end(number)
+        database = self.databases.get(number)
+        if database is not None and database.record.past_seconds:
+            with self._unless_damaged(database):
+                self.pasts.begin(number, self.applied_index, self._time_ms, database.view())
+
+    def begin_pasts(self) -> None:
+        """Let all pasts begin at ``applied_index``, before a log is replayed on a backup."""
+        for record in self.databases.directory:
+            self._begin_past(record.number)
+
+    def _change_pasts(self, command: PastChanged, index: int, *, ours: bool) -> None:
+        change = command.change
+        for number, oldest in change.forgotten:
+            if (past := self.pasts.to_change(number)) is not None:
+                with self._unless_damaged(self._numbered(number)):
+                    if oldest >= past.latest:
+                        past.end_period(self._numbered(number).view())
+                    past.forget(oldest)
+        if change.erased is not None:
+            self._begin_past(change.erased)
+        if change.reset is not None and (self.has_branches or self.databases.get(change.reset[0])):
+            database = self._numbered(change.reset[0])
+            if not ours:
+                with self._unless_damaged(database):
+                    earlier = self.pasts.root_at(database.record, change.reset[1], database.view())
+                    database.head = _adopted(reset_root(earlier, database.head), database)
+                    self._show_head(database)
+            if (past := self.pasts.to_change(change.reset[0])) is not None:
+                past.retain(index, self._time_ms, database.view())
+        if command.transaction.gateway:  # otherwise their time is over
+            self.outcomes.record([command.transaction], index)
+
+    def _raise_format(self, format: int) -> None:
+        if format > self.newest_format:
+            raise Outdated(formats.outdated_text(self.newest_format, format))
+        if self.format < formats.DATABASES <= format and self.database.view().node_count:
+            self.databases.change(DirectoryChange(inherited=True))
+        self.format = max(self.format, format)
+        self.name_graph(self.cluster_id, format)
+
+    def name_graph(self, cluster_id: str, format: int) -> list[Database]:
+        """Give the first database its UUID if ``format`` has element ids; return it if so.
+
+        A leader calls this before proposing.
+        """
+        first = self.databases.get(FIRST.number)
+        if format < formats.ELEMENT_IDS or not cluster_id or first is None:
+            return []
+        if first.record.uuid or first.head.database:
+            return []
+        first.head.database = str(UUID(cluster_id))
+        if not self.leading_term:
+            self._show_head(first)
+        return [first]
+
+    def _end_restore(self, ended: RestoreEnded) -> None:
+        database = self._numbered(ended.database)
+        with self._unless_damaged(database):
+            if ended.capture:
+                root = self._restored(ended)
+                uuid = root.database or database.record.uuid
+                settings = LogSettings(ended.capture, "", int(ended.restore[:8], 16))
+                database.replace_graph(root)
+                root.database, root.changes = uuid, ChangeLog().set(settings)
+            else:
+                database.head = _adopted(self._restored(ended), database)
+            self._show_head(database)
+
+    def _restored(self, ended: RestoreEnded) -> Root:
+        restore_parts = self.restore_parts
+        if (ended.restore, ended.size) != (restore_parts.name, restore_parts.size):
+            raise CorruptionError("a log entry is damaged: it ends a backup that is not here")
+        return restore_parts.graph()
+
+    # ----------------------------------------------------------------- leading
+
+    def lead(self, term: int) -> None:
+        """Start executing writes as the leader of ``term``. All earlier entries must be applied."""
+        assert not self.pending
+        self.leading_term = term
+        self.take_lead(self.databases.system)
+        with suppress(DamageError):
+            self.take_lead(self.database)
+
+    def take_lead(self, database: Database) -> None:
+        """Prepare a database for a leader's requests, at its first use in the term."""
+        if database.ids is None and self.leading_term and not database.dropped:
+            if database.parent is not None:
+                self.take_lead(database.parent)
+            database.lead(self.applied_index, self.leading_term)
+            self._led[database] = None
+
+    def leads_in(self, term: int) -> bool:
+        """Whether this server may execute a request that was sent to the leader of ``term``."""
+        return term == self.leading_term != 0
+
+    def follow(self) -> list[Speculation]:
+        """Stop executing writes, and return the dropped speculations, whose outcome is unknown."""
+        dropped, self.pending = list(self.pending), deque()
+        self.leading_term = 0
+        for database in self._led:
+            database.follow()
+        self._led = {}
+        return dropped
+
+    def speculate(
+        self,
+        payload: bytes,
+        now: float,
+        answers: Sequence[Any] = (),
+        ids: Sequence[TransactionId] = (),
+        keys: Mapping[bytes, bool] | None = None,
+        written: Iterable[Database] = (),
+    ) -> int:
+        """Record the heads of the ``written`` databases as pending; return the new ``version``."""
+        assert self.leading_term
+        views = {}
+        for database in written:
+            database.version += 1
+            views[database] = database.head.fork(), database.version
+        self.version += 1
+        self.pending.append(
+            Speculation(views, self.version, payload, now, answers, ids, keys or {})
+        )
+        return self.version
+
+    def is_pending(self, version: int) -> bool:
+        return any(speculation.version == version for speculation in self.pending)
+
+    def take_back(self, version: int) -> list[Speculation]:
+        """Undo the speculation of ``version`` and all later ones, and return them."""
+        undone = [speculation for speculation in self.pending if speculation.version >= version]
+        for _ in undone:
+            self.pending.pop()
+        for database in {database for speculation in undone for database in speculation.views}:
+            self.reset_head(database)
+            if not any(database in speculation.views for speculation in self.pending):
+                # The undone versions have conflict keys, which transactions must get past.
+                root, index = database.view(), self.applied_index
+                database.set_view(root, database.version, index, self.leading_term)
+        return undone
+
+    def reset_head(self, database: Database) -> None:
+        """Undo what was executed on a database's head and not proposed."""
+        proposed = (s.views[database][0] for s in reversed(self.pending) if database in s.views)
+        database.head = (next(proposed, None) or database.view()).fork()
+
+    def exchange(self, database: Database, root: Root) -> None:
+        """Replace the leader's head of a database by another graph, for later writes."""
+        self.take_lead(database)
+        assert database.ids is not None
+        self.exchange_count += 1
+        database.head = _adopted(root, database)
+        database.conflicts.forget(database.version + 1)
+        # Ids that open transactions have are not given out again, should this be taken back.
+        database.ids.skip_to(root.next_node_id, root.next_relationship_id)
+
+    def key_outcome(self, key: bytes) -> bool | None:
+        """Whether an idempotency key is committed (True), ruled out (False) or unused (None).
+
+        Proposals that are not committed yet count too.
+        """
+        if (found := self.outcomes.names.find(key)) is not None:
+            return found[1]
+        return next((s.keys[key] for s in self.pending if key in s.keys), None)
+
+    # ----------------------------------------------------------------- snapshots
+
+    def capture(self) -> tuple[SnapshotMeta, Roots] | None:
+        """The contents of a snapshot of this moment; None amid a command or an image's upload."""
+        if self.whole_index < self.applied_index or self.restore_parts.parts:
+            return None
+        if self.databases.suspended and self.format < formats.REPAIR:
+            return None
+        self.pasts.save()
+        default = self.database.record
+        meta = SnapshotMeta(
+            self.applied_index,
+            self.applied_term,
+            self.cluster_id,
+            self.outcomes.encode().hex(),
+            format=FORMATS[self.format],
+            membership=self.membership.hex(),
+            functions={name: data.hex() for name, data in self.functions.items()},
+            users=self.users.records(),
+            roles=self.users.role_records(),
+            log_format=self.format,
+            database=default.uuid,
+            archived=(self.archived.index, self.archived.time_ms),
+            language=default.language,
+            databases=self._directory_pages(),
+        )
+        if not meta.databases:
+            return meta, {0: self.database.view()}
+        return meta, self.restore_parts.added_to(self.databases.roots())
+
+    def _directory_pages(self) -> Sequence[Mapping[Any, Any]]:
+        """A page with branch ids, suspended databases and standby reports; then the directory."""
+        if self.format < formats.DATABASES:
+            return ()
+        first: dict[str, Any] = {"ids": self.databases.branch_ids()}
+        if self.databases.suspended:
+            first["suspended"] = sorted(self.databases.suspended)
+        if self.standby:
+            first["standby"] = to_builtins(self.standby)
+        return [first, *self.databases.directory.pages()]
+
+    def restore(self, meta: SnapshotMeta, roots: Roots) -> None:
+        """Replace this replica's state by that of a snapshot."""
+        assert not self.leading_term
+        if meta.databases:
+            directory = Directory.of_pages(meta.databases[1:])
+            self.databases.restore(
+                directory, roots, meta.databases[0]["ids"], meta.databases[0].get("suspended", ())
+            )
+        else:
+            root = opened(roots[0])
+            first = structs.replace(
+                FIRST, uuid=meta.database, language=meta.language, capture=root.changes.mode
+            )
+            self.databases.restore(Directory((first,)), {0: root})
+        self.pasts.restore(self.databases.directory)
+        self._fragments.clear()
+        self.staged.clear()
+        self.restore_parts.restore(roots)
+        self.applied_index = meta.index
+        self.applied_term = meta.term
+        self.cluster_id = meta.cluster_id
+        self.format = meta.log_format
+        self.membership = bytes.fromhex(meta.membership)
+        self.outcomes = OutcomeTable.decode(bytes.fromhex(meta.outcomes))
+        self.functions = {name: bytes.fromhex(data) for name, data in meta.functions.items()}
+        self.users = Users.of(meta.users, meta.roles)
+        self.archived = LogArchived(*meta.archived)
+        reports = meta.databases[0].get("standby", {}) if meta.databases else {}
+        self.standby = convert(reports, dict[str, StandbyReport])
+
+
+def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int, list[bytes]]:
+    """The write sets of an entry, in their order, by the numbers of their databases."""
+    found: dict[int, list[bytes]] = {}
+    for encoded, number in zip(write_sets, numbers, strict=False):
+        found.setdefault(number, []).append(encoded)
+    return found
+
+
+def _adopted(root: Root, database: Database) -> Root:
+    """Give a backup's graph the UUID and the change log that it is to have in a database."""
+    head = database.head
+    root.changes = head.changes.restored(root.changes)
+    root.database = head.database and (root.database or head.database)
+    return root

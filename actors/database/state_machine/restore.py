@@ -1,0 +1,416 @@
+"""Restoring a backup: through the log, all or nothing.
+
+A client uploads a graph to the leader in parts (``RESTORE DATABASE ...``, see
+``restore_statements.py``). Each part becomes entries of the log, and every server gathers them in
+its ``RestoreParts``; the database is untouched. The last entry, ``RestoreEnded``, makes what was
+gathered the graph, on every server at the same log index. Before the leader proposes it, it has
+opened that graph, so what is in the log can be opened everywhere.
+
+The graph comes as blocks, which the leader verifies one by one and checkpoints move to the disk.
+The client is told to wait while they fall behind. Where the client or a server is of an earlier
+release, the graph comes as an image instead, which must fit in memory.
+
+A restore belongs to one leadership: the first entry of another leader drops the parts, so that a
+leader's death half-way leaves the old graph. So does ``RestoreDropped``, which a leader proposes
+when a client gives up, or is silent for too long. The client of a lost restore is told, definitely,
+that nothing was done, except for the last request: its outcome is decided, as that of any write,
+by what the next leader finds in the log.
+
+Outcomes, the cluster's id and its members are not part of a graph and stay as they are. Every
+explicit transaction that was open before conflicts afterwards.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+
+from msgspec import structs
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.auth.restored_access import AccessRequest
+from rayft.actors.database.databases.directory import DirectoryChange
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.memory_pool import QUERIES_PART
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import Restore
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.entry import done, transaction_id
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import (
+    RestoredBranches,
+    RestoreDropped,
+    RestoreEnded,
+    RestorePart,
+)
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.restore_branches import decide_branches
+from rayft.actors.database.state_machine.restore_parts import BLOCKS_MAGIC, CHECKPOINT_BYTES
+from rayft.actors.database.state_machine.restore_state import StateSteps
+from rayft.actors.database.statements.restore_statements import (
+    BeginRestore,
+    CancelRestore,
+    EndRestore,
+    PartOfRestore,
+    StandbyStatus,
+    parse_restore,
+)
+from rayft.actors.database.storage.backup_file import BLOCKS, MAGIC, DatabasesHead, read_backup_head
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.packed_blocks import RecordSplitter
+from rayft.actors.database.storage.roots import root_version
+from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.branches.sharing import unfilled_index
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.cdc.change_log import ChangeLog
+from rayft.graph.storage.schema import SEARCHED
+from rayft.graph.storage.store import Root
+
+__all__ = ["Restorer"]
+
+
+_PACKER = Packer()
+
+# What of a part goes into one entry, so that it needs no fragments.
+ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
+# A backup is in memory as parts and as a graph, which is larger than the file.
+_COPIES = 2
+# No further blocks are taken while so many bytes of them wait for a checkpoint.
+_HELD_BYTES_MAX = 3 * CHECKPOINT_BYTES
+
+
+@dataclass(slots=True)
+class _Upload:
+    """The leader's record of a backup that a client is uploading for a restore."""
+
+    name: str
+    database: Database
+    size: int
+    asked: BeginRestore
+    used_at: float
+    blocks: str | None  # the UUID of a graph that comes as blocks
+    splitter: RecordSplitter = field(default_factory=RecordSplitter)
+    received: int = 0
+    proposed: int = 0
+    loading: bool = False
+    tops: tuple[bytes, ...] = ()  # of the branches and their bases
+
+
+class Restorer:
+    """The leader's side of a restore. It belongs to the state machine's thread."""
+
+    def __init__(self, replica: Replica, executor: Executor, writer: Writer, host: Host) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._writer = writer
+        self._host = host
+        self._clock = executor.runtime.clock
+        self._steps = StateSteps(replica, executor, writer)
+        self._upload: _Upload | None = None
+        self._loaded: list[Callable[[], None]] = []  # ends of restores that wait for their turn
+
+    def turn(self) -> None:
+        """End a restore whose backup is loaded, unless its database may be dropped just now."""
+        while self._loaded and not self._writer.changes_directory:
+            self._loaded.pop(0)()
+
+    def sweep(self, now: float) -> None:
+        """Cancel a restore whose client has been idle for too long."""
+        upload = self._upload
+        idle = upload is not None and not upload.loading
+        if upload is not None and idle and now - upload.used_at > limits.RESTORE_IDLE_SECONDS_MAX:
+            log.warning("a restore was not gone on with", name=upload.name)
+            self._upload = None
+        if self._upload is None and self._replica.restore_parts.name and self._writer.has_room():
+            self._drop(self._replica.restore_parts.name)
+
+    def lose(self) -> None:
+        """Forget the uploaded backup, because the leadership or a proposal was lost."""
+        self._upload = None
+
+    def execute(self, context: RequestContext) -> None:
+        """Execute one step of a restore, after the earlier ones are committed.
+
+        Raises ``GraphError``.
+        """
+        query = context.request_as(Restore).statement.query
+        statement = parse_restore(query, self._executor.parameters(context))
+        if self._writer.room.disk_refusal and statement != StandbyStatus(None):
+            raise no_room(self._writer.room.disk_refusal)
+        if isinstance(statement, StandbyStatus):
+            self._steps.status(context, statement.report)
+        elif isinstance(statement, AccessRequest):
+            self._steps.access(context, statement)
+        elif isinstance(statement, BeginRestore):
+            self._begin(context, statement)
+        else:
+            self._go_on(context, statement)
+
+    def _go_on(
+        self, context: RequestContext, statement: PartOfRestore | EndRestore | CancelRestore
+    ) -> None:
+        upload = self._upload
+        if upload is None or upload.name != statement.restore:
+            raise GraphError(
+                "This restore has ended: its leader was lost, it was cancelled, or it was idle "
+                "for too long. Nothing was restored; begin again.",
+                code=codes.LEADER_SWITCH,
+            )
+        upload.used_at = self._clock()
+        if upload.loading:
+            raise _refused("This restore is being completed", codes.REQUEST_INVALID)
+        match statement:
+            case PartOfRestore() if upload.blocks is None:
+                self._part(context, upload, statement)
+            case PartOfRestore():
+                self._blocks(context, upload, statement)
+            case EndRestore():
+                upload.tops = statement.tops
+                self._end(context, upload)
+            case CancelRestore():
+                self._cancel(context, upload)
+
+    def _begin(self, context: RequestContext, statement: BeginRestore) -> None:
+        if self._upload is not None:
+            raise _refused("Another restore is in progress", codes.DATABASE_UNAVAILABLE)
+        _check_target(context.database, statement)
+        self._branches(context.database, statement, "")
+        blocks = statement.blocks if self._replica.format >= formats.CHECKPOINTS else None
+        if blocks is None:
+            self._writer.room.check_growth(_COPIES * statement.size)
+        upload = self._upload = _Upload(
+            name=self._host.new_id(),
+            database=context.database,
+            size=statement.size,
+            asked=statement,
+            used_at=self._clock(),
+            blocks=blocks,
+        )
+        log.info("restore begun", name=upload.name, replace=statement.replace)
+        more: dict[str, int] = {} if blocks is None else {"blocks": True}
+        if more and "branches" in self._executor.parameters(context):
+            more["format"] = self._replica.format
+        self._answer(context, restore=upload.name, **more)
+
+    def _part(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
+        """Propose a part of an image in entries, and answer when the last one commits."""
+        _check_order(upload, part)
+        if not part.offset and part.data.startswith(BLOCKS_MAGIC):
+            raise _damaged("it does not begin as such a file does")
+        self._writer.room.reserve(len(part.data))
+        for start in range(0, len(part.data), ENTRY_BYTES):
+            is_last = start + ENTRY_BYTES >= len(part.data)
+            self._propose(upload, part.data[start : start + ENTRY_BYTES], context, is_last=is_last)
+        upload.received += len(part.data)
+
+    def _blocks(self, context: RequestContext, upload: _Upload, part: PartOfRestore) -> None:
+        """Verify and propose the blocks that a part completes, or have the client wait."""
+        _check_order(upload, part)
+        room = self._writer.room
+        try:
+            if self._replica.restore_parts.held_bytes > _HELD_BYTES_MAX:
+                raise no_room("The leader has not written the blocks to its disk yet.")
+            room.check_growth(_COPIES * len(upload.splitter.rest))
+            room.reserve(_COPIES * len(part.data))
+        except GraphError as error:
+            self._answer(context, result=error.message)
+            return
+        upload.received += len(part.data)
+        blocks = upload.splitter.feed(part.data)
+        try:
+            for block in blocks:
+                room.check_growth(block.size, QUERIES_PART)
+                block.unpack()
+        except GraphError as error:
+            self._upload = None  # ``sweep`` drops what is in the log
+            raise _damaged(error.message) if isinstance(error, CorruptionError) else error from None
+        if not blocks:
+            self._executor.reply(context, context.reply())
+            return
+        if not upload.proposed:
+            self._propose(upload, BLOCKS_MAGIC + str(upload.blocks).encode(), context)
+        self._propose(upload, b"".join(block.record for block in blocks), context, is_last=True)
+
+    def _end(self, context: RequestContext, upload: _Upload) -> None:
+        if upload.blocks is None and upload.received != upload.size:
+            raise _refused(
+                f"{upload.received} of {upload.size} bytes are here", codes.STATEMENT_ARGUMENT_ERROR
+            )
+        if upload.splitter.rest or not upload.proposed:
+            raise _refused("The last block is not complete", codes.STATEMENT_ARGUMENT_ERROR)
+        if len(upload.tops) != 2 * len(upload.asked.branches):
+            raise _refused("$tops needs two names for each branch", codes.STATEMENT_ARGUMENT_ERROR)
+        upload.loading = True
+        gathered = self._replica.restore_parts
+        parts = gathered.parts
+
+        def load() -> None:
+            pool, room = self._executor.memory, self._writer.room
+            loan, before = pool.borrow(None), pool.resident_bytes()
+
+            def check() -> None:
+                grown = max(pool.resident_bytes() - before, 0)
+                # Every server will load it beside its graph and the file, which then both go.
+                room.check_growth(grown, QUERIES_PART)
+                loan.resize(grown)
+
+            try:
+                head = read_backup_head(FileReader(*read_parts(parts), MAGIC)) if parts else None
+                if isinstance(head, DatabasesHead):  # clients of this version send its graph alone
+                    self._require(formats.DATABASES, "A backup of named databases")
+                if head is not None and head.format > BLOCKS:
+                    self._require(formats.BACKUP_MANIFESTS, "A backup with a manifest")
+                if gathered.is_newer_than(root_version(formats.CHECKPOINTS)):
+                    self._require(formats.COMPACT_ROOTS, "The blocks of this backup")
+                for top in upload.tops:
+                    gathered.branch(top, unfilled_index)
+                found: Root | Exception = gathered.graph(check)
+            except Exception as error:
+                found = error
+            self._loaded.append(partial(self._exchange, context, upload, found))
+            self._host.submit(self.turn)
+
+        self._executor.runtime.run_reads(load)
+
+    def _exchange(self, context: RequestContext, upload: _Upload, found: Root | Exception) -> None:
+        """Propose the end of a restore once the backup is loaded, or report why it could not be."""
+        if self._upload is not upload:
+            term = self._replica.soft_state.term
+            self._executor.reply(context, context.reply(Status.NOT_LEADER, term))
+            return
+        self._upload = None
+        try:
+            if isinstance(found, CorruptionError):
+                raise _damaged(found.message)
+            if isinstance(found, Exception):
+                raise found
+            _check_target(upload.database, upload.asked)
+            change = self._branches(upload.database, upload.asked, found.database)
+            if is_lost := _is_lost(upload.database):
+                self._require(formats.REPAIR, "A restore of a damaged database")
+            if not upload.asked.follows:  # a standby takes all that its source has
+                upload.database.check_size(found)
+            if any(index.kind in SEARCHED for index in found.indexes()):
+                self._require(formats.SEARCHED_INDEXES, "Vector and full-text indexes")
+            if found.changes != ChangeLog():
+                self._require(formats.CHANGE_LOG, "A backup with a change log")
+            if found.projections.entries:
+                self._require(formats.PROJECTIONS, "A backup with projections")
+        except Exception as error:
+            self._drop(upload.name)
+            self._executor.fail(context, error)
+            return
+        database = upload.database
+        ended = RestoreEnded(
+            upload.name,
+            upload.proposed,
+            transaction_id(context),
+            database.record.number,
+            branches=None if change is None else RestoredBranches(change, upload.tops),
+        )
+        if is_lost:  # there is no head to replace, so this server applies it as the others do
+            ended = dataclasses.replace(ended, capture=database.record.capture)
+            self._writer.propose_directory(log_commands.encode_restore(ended), [done(context)])
+            return
+        self._replica.exchange(database, found)
+        self._writer.long_writes.restart(database)
+        propose = self._writer.propose if change is None else self._writer.propose_directory
+        propose(log_commands.encode_restore(ended), [done(context)], written=[database])
+        log.info("restore proposed", name=upload.name, size=upload.proposed)
+
+    def _branches(
+        self, database: Database, asked: BeginRestore, uuid: str
+    ) -> DirectoryChange | None:
+        """The change that creates a restore's branches, if it has any. Raises ``GraphError``."""
+        if not asked.branches:
+            database.check_without_branches("be restored")
+            return None
+        self._require(formats.BACKUP_MANIFESTS, "The branches of a backup")
+        if not _is_lost(database) and database.head.changes.following:
+            raise _refused("A standby cannot have branches", codes.REQUEST_INVALID)
+        parent = structs.replace(database.record, uuid=uuid or database.record.uuid)
+        directory, most = self._replica.databases.directory, self._executor.settings.databases_max
+        return decide_branches(asked.branches, parent, directory, most, replace=asked.replace)
+
+    def _cancel(self, context: RequestContext, upload: _Upload) -> None:
+        self._upload = None
+        self._drop(upload.name)
+        self._executor.reply(context, context.reply())
+
+    # ----------------------------------------------------------------- helpers
+
+    def _propose(
+        self, upload: _Upload, data: bytes, context: RequestContext, *, is_last: bool = False
+    ) -> None:
+        """Propose the next bytes of an upload. A request is answered when its last ones commit."""
+        command = RestorePart(upload.name, upload.proposed, memoryview(data))
+        upload.proposed += len(data)
+        self._writer.propose(
+            log_commands.encode_restore(command), [done(context)] if is_last else []
+        )
+
+    def _answer(self, context: RequestContext, **row: str | int) -> None:
+        body = _PACKER.pack([list(row), [list(row.values())]])
+        self._executor.reply(context, context.reply(body=body))
+
+    def _require(self, format: int, what: str) -> None:
+        formats.require(format, self._replica.format, what)
+
+    def _drop(self, name: str) -> None:
+        self._writer.propose(log_commands.encode_restore(RestoreDropped(name)))
+
+
+def _check_order(upload: _Upload, part: PartOfRestore) -> None:
+    end = part.offset + len(part.data)
+    if part.offset != upload.received or (upload.blocks is None and end > upload.size):
+        raise _refused(
+            f"Bytes {part.offset} to {end} do not follow the {upload.received} of "
+            f"{upload.size} that are here",
+            codes.STATEMENT_ARGUMENT_ERROR,
+        )
+
+
+def _check_target(database: Database, asked: BeginRestore) -> None:
+    """Raise ``GraphError`` unless a backup may be restored into a database. It may be stopped."""
+    if database.dropped:
+        raise database.unavailable()
+    database.check_not_read_only()
+    if asked.replace and _is_lost(database):
+        return
+    root = database.head
+    if asked.follows and not root.changes.following:
+        raise _refused(f"The database '{database.name}' has taken over", codes.REQUEST_INVALID)
+    schema = len(root.indexes()) + len(root.constraints())
+    if asked.replace or not (root.node_count or schema):
+        return
+    raise _refused(
+        f"The database '{database.name}' is not empty ({root.node_count} nodes, {schema} indexes "
+        "and constraints) and would be overwritten. To allow that, restore with --replace",
+        codes.REQUEST_INVALID,
+    )
+
+
+def _is_lost(database: Database) -> bool:
+    """Whether a database's graph cannot be opened, because it is damaged."""
+    try:
+        database.view()
+    except DamageError:
+        return True
+    return False
+
+
+def _damaged(what: str) -> GraphError:
+    return _refused(f"The backup is damaged: {what}", codes.REQUEST_INVALID)
+
+
+def _refused(what: str, code: str) -> GraphError:
+    return GraphError(f"{what}. Nothing was done.", code=code)

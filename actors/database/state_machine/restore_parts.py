@@ -1,0 +1,134 @@
+"""Collects the parts of a backup that arrive through the log during a restore (``restore.py``).
+
+An upload is one of two things. An *image* is a backup file of one graph. It stays in memory until
+the restore ends, and no snapshot is taken meanwhile.
+
+From format 4 on it may be *blocks*: the first part is ``BLOCKS_MAGIC`` and the graph's UUID, and
+each later part has whole records (``storage/packed_blocks.py``), the top block last. Checkpoints
+store these blocks beside the graphs, so an upload may be larger than the memory, and a server that
+starts or catches up half-way goes on with it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from rayft.actors.database.state_machine.log_commands import RestorePart
+from rayft.actors.database.storage.backup_file import load_backup
+from rayft.actors.database.storage.checkpoint import StoredGraph
+from rayft.actors.database.storage.packed_blocks import split_records
+from rayft.actors.database.storage.roots import ChangedRoots, Roots
+from rayft.actors.database.storage.uploaded_blocks import UPLOAD, UploadedBlocks
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Source
+from rayft.graph.storage.cdc.change_log import ChangeLog
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import Lender, open_root
+
+__all__ = ["BLOCKS_MAGIC", "CHECKPOINT_BYTES", "RestoreParts"]
+
+BLOCKS_MAGIC = b"RFTBLOK1"
+# A checkpoint is due when blocks of this size, before compression, have come since the last one.
+CHECKPOINT_BYTES = 32 * 2**20
+
+
+class RestoreParts:
+    """The parts of an upload that have been applied so far.
+
+    Once no more come, another thread may read ``parts`` and ask for the ``graph``.
+    """
+
+    def __init__(self) -> None:
+        self.name = ""  # of the restore; empty for none
+        self.size = 0
+        self.parts: list[memoryview] = []  # of an image
+        self._blocks: UploadedBlocks | None = None
+        self._uuid = ""
+        self._uncaptured_bytes = 0
+        self._is_captured = False
+        # Is given the name and the bytes of each block, since a stored one may be damaged.
+        self.offer: Callable[[bytes, Callable[[], bytes]], None] = lambda name, data: None
+
+    @property
+    def held_bytes(self) -> int:
+        """The size of the blocks that no checkpoint has yet, before compression."""
+        return 0 if self._blocks is None else self._blocks.held_bytes
+
+    @property
+    def wants_checkpoint(self) -> bool:
+        """Whether a checkpoint would free the memory, or the files, of uploaded blocks."""
+        return self._uncaptured_bytes >= CHECKPOINT_BYTES or (self._is_captured and not self.name)
+
+    def add(self, part: RestorePart) -> None:
+        """Store a part of a backup. The first part of a new restore drops the earlier parts."""
+        if part.offset == 0:
+            self.clear()
+            self.name = part.restore
+        if (part.restore, part.offset) != (self.name, self.size):
+            raise CorruptionError(
+                f"a log entry is damaged: a part of a backup at byte {part.offset} does not follow "
+                f"the {self.size} bytes before it"
+            )
+        if self._blocks is not None:
+            blocks = split_records(part.data)
+            self._blocks.add(blocks)
+            for block in blocks:
+                self.offer(block.name, block.unpack)
+            self._uncaptured_bytes += sum(block.size for block in blocks)
+        elif part.offset == 0 and part.data[: len(BLOCKS_MAGIC)] == BLOCKS_MAGIC:
+            self._blocks = UploadedBlocks()
+            self._uuid = str(part.data[len(BLOCKS_MAGIC) :], "ascii")
+        else:
+            self.parts.append(part.data)
+        self.size += len(part.data)
+
+    def clear(self) -> None:
+        """Discard the parts, because the restore has ended or was dropped."""
+        self.name, self.size, self.parts, self._blocks = "", 0, [], None
+
+    def graph(self, check: Callable[[], None] = lambda: None) -> Root:
+        """The graph of a complete upload. ``check`` is called whenever an image takes more memory.
+
+        Raises ``CorruptionError``.
+        """
+        parts, blocks, uuid = self.parts, self._blocks, self._uuid
+        if blocks is None:
+            return load_backup(parts, check)
+        root = blocks.open()
+        root.database = uuid
+        return root
+
+    def is_newer_than(self, root_version: int) -> bool:
+        """Whether a complete upload is blocks of a later version. Raises ``CorruptionError``."""
+        return self._blocks is not None and self._blocks.root_version() > root_version
+
+    def branch(self, top: bytes, lend: Lender) -> Root:
+        """Another graph among the uploaded blocks. Raises ``CorruptionError``."""
+        if (blocks := self._blocks) is None:
+            raise CorruptionError("its branches have not come as blocks")
+        root = open_root(top, blocks, lend=lend)
+        root.changes = ChangeLog()
+        return root
+
+    def added_to(self, roots: ChangedRoots) -> ChangedRoots:
+        """The roots of a checkpoint of this moment, with the blocks that have come so far."""
+        blocks = self._blocks
+        self._uncaptured_bytes, self._is_captured = 0, blocks is not None
+        if blocks is not None:
+            blocks.description = f"{self.name} {self.size} {self._uuid}".encode()
+        elif UPLOAD not in roots.stored:
+            return roots
+        return ChangedRoots(roots.stored, {**roots.changes, UPLOAD: blocks and blocks.fork()})
+
+    def adopt(self, checkpoint: Source) -> None:
+        """Free the memory of the blocks that a new checkpoint has."""
+        if self._blocks is not None:
+            self._blocks.adopt(checkpoint)
+
+    def restore(self, roots: Roots) -> None:
+        """Go on with the upload in the roots of a snapshot, if there is one."""
+        self.clear()
+        if isinstance(stored := roots.get(UPLOAD), StoredGraph):
+            self._blocks = UploadedBlocks.stored(stored.top, stored.checkpoint)
+            self.name, size, self._uuid = self._blocks.description.decode().split(" ")
+            self.size, self._is_captured = int(size), True

@@ -1,0 +1,93 @@
+"""The steps of a restore that concern no graph: ACCESS, and the STATUS of a standby."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from msgspec import json, structs
+
+from rayft.actors.base import formats
+from rayft.actors.database.auth.restored_access import AccessRequest, decide_access, readers_of
+from rayft.actors.database.auth.role_changes import refused
+from rayft.actors.database.databases.standby_reports import StandbyReport
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.entry import done, transaction_id
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.log_commands import StandbyReported, UsersChanged
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt import status as codes
+from rayft.bolt.packer import Packer
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
+
+__all__ = ["StateSteps"]
+
+_P = PrivilegeAction
+_TO_RESTORE_USERS = (
+    _P.ALL_DBMS,
+    _P.CREATE_USER,
+    _P.CREATE_ROLE,
+    _P.ASSIGN_ROLE,
+    _P.ASSIGN_PRIVILEGE,
+    _P.REMOVE_PRIVILEGE,
+)
+
+
+class StateSteps:
+    """Executes these steps on the leader. Its methods raise ``GraphError``."""
+
+    def __init__(self, replica: Replica, executor: Executor, writer: Writer) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._writer = writer
+
+    def access(self, context: RequestContext, asked: AccessRequest) -> None:
+        """Restore users or denials. Whoever may replace a database may add denials on it."""
+        replica, guard, request = self._replica, self._executor.guard, context.request
+        if asked.with_users:
+            for action in _TO_RESTORE_USERS:
+                guard.require(request, action)
+            if request.impersonated:
+                raise refused("Users cannot be restored while one is impersonated", codes.FORBIDDEN)
+            formats.require(formats.BACKUP_MANIFESTS, replica.format, "The users of a backup")
+        users, directory = replica.users, replica.databases.directory
+        change, report = decide_access(asked, users, directory, replica.cluster_id)
+        may_know = all(guard.may(request, action) for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE))
+        if not may_know:
+            report.denied = ["some roles or users"] if report.denied else []
+        elif (
+            len(asked.databases) == 1
+            and not asked.with_users
+            and (report.absent or not asked.saved)
+        ):
+            target = replica.databases.named(asked.databases[0][1]).record
+            report.readers = readers_of(users.changed(change, 0) if change else users, target)
+        reply = partial(context.reply, Status.DONE, body=_row(report))
+        if change is None:
+            self._executor.reply(context, reply())
+            return
+        formats.require(formats.ROLES, replica.format, "The denials of a backup")
+        payload = log_commands.encode_users(UsersChanged(change, transaction_id(context)))
+        self._writer.propose(payload, [(context, reply)])
+
+    def status(self, context: RequestContext, report: StandbyReport | None) -> None:
+        """Store a standby's report, or else answer with those that are stored."""
+        replica, executor = self._replica, self._executor
+        executor.guard.require(context.request, _P.ALL_DBMS)
+        if report is None or replica.format < formats.STANDBY_REPORTS:
+            executor.reply(context, context.reply(body=_row(replica.standby)))
+            return
+        last = replica.standby.get(report.only)
+        if last and last.taken_over_at is not None and report.taken_over_at is None:
+            database = replica.databases.named(report.only) if report.only else replica.database
+            if not database.head.changes.following:  # the command has not noticed the take-over
+                raise refused("This cluster has taken over, and follows no other one")
+        report = structs.replace(report, time_ms=int(executor.runtime.time_of_day() * 1000))
+        payload = log_commands.encode_standby(StandbyReported(report, transaction_id(context)))
+        self._writer.propose(payload, [done(context)])
+
+
+def _row(value: object) -> bytes:
+    return Packer().pack([["result"], [[json.encode(value).decode()]]])

@@ -1,0 +1,342 @@
+"""Room on the disks and in memory: the leader refuses writes before the servers run out of it.
+
+Every server tells the leader twice a second how much room it has. Reads go on whatever is full, and
+writes do as soon as there is room again.
+
+*Disks.* A log that cannot be written ends the process. So a leader refuses new data while its own
+disk has less than ``limits.DISK_FREE_BYTES_MIN`` left, or while those with room are no majority. A
+leader without room hands over as soon as another server has said that it has some. What is left is
+a reserve for writes that add nothing, and for the checkpoints that then free the space.
+
+*Memory.* Every voter applies every write, so the one with the least room decides, and another
+leader would not help. Only writes that add data are refused. Large ones are refused first
+(``execution/memory_pool.py`` has the parts), so that an import which does not fit leaves room for
+an application's small writes. A large write counts against each server until that server has
+measured its memory with the write in it.
+
+Large writes may still fill the memory for a while, until a checkpoint has moved them to files. So
+small writes have a *reserve* of their own, which only they use up, and only while memory is full.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from math import inf
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.failures import no_room
+from rayft.actors.database.execution.memory_pool import (
+    LARGE_WRITES_PART,
+    LAST_PART,
+    SMALL_WRITES_PART,
+    MemoryPool,
+)
+from rayft.actors.database.rpc.peer_messages import DiskRoom, MemoryRoom
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.statements.administration import MEMORY_NOTE
+from rayft.actors.database.statements.refused_writes import ADDING, ALL, LARGE
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.growth import growth_bytes
+
+__all__ = ["RoomWatch"]
+
+
+# How long a server's report counts.
+HEARD_SECONDS = 6.0
+# Writes are taken again when this much more than the minimum is free, or they would come and go.
+ROOM_PART = 1.25
+# A write is small if it adds no more than this; and surely so, if it has no more bytes in the log.
+SMALL_GROWTH_BYTES = 32 * 1024
+SMALL_ENCODED_BYTES = 1024
+# Small writes may add this part of the limit to a full memory. Each also leaves a log entry.
+RESERVE_PART = 0.01
+_ENTRY_BYTES = 256
+# A server is shown as short of memory for so long after a write was refused because of it.
+REFUSED_SECONDS = 10.0
+# What a server needs for a moment to apply a deletion, for each of its bytes in the log.
+_APPLIED_PER_BYTE = 10
+# Deletions leave one part in so many of the disks' reserve, for elections and for drops.
+_LAST_DISK_PARTS = 16
+_MIB = 2**20
+
+
+@dataclass(slots=True)
+class _Room:
+    """The free disk space and memory of one server, as it last reported them."""
+
+    when: float = 0.0
+    disk_free: int = 0
+    disk_full: bool = False
+    memory: MemoryRoom | None = None  # witnesses and older versions report none
+    memory_full: bool = False
+    reserve_used_bytes: int = 0  # by small writes, since memory became full
+    refused_at: float = -inf
+
+    def update(self, report: DiskRoom | MemoryRoom, now: float) -> None:
+        self.when = now
+        if isinstance(report, DiskRoom):
+            least = limits.DISK_FREE_BYTES_MIN * (ROOM_PART if self.disk_full else 1)
+            self.disk_free, self.disk_full = report.free_bytes, report.free_bytes < least
+        else:
+            self.memory = report
+            self.memory_full = report.data_bytes > SMALL_WRITES_PART * report.limit_bytes
+            self.reserve_used_bytes = self.reserve_used_bytes if self.memory_full else 0
+
+    @property
+    def refuses_small_writes(self) -> bool:
+        if (memory := self.memory) is None:
+            return False
+        is_used_up = self.reserve_used_bytes >= RESERVE_PART * memory.limit_bytes
+        return is_used_up or memory.data_bytes > LAST_PART * memory.limit_bytes
+
+    def disk_trouble(self) -> str:
+        free = self.disk_free // _MIB
+        return f"its disk is nearly full: {free} MiB are free" if self.disk_full else ""
+
+    def memory_trouble(self, now: float) -> str:
+        memory = self.memory
+        if memory is None:
+            return ""
+        short = memory.data_bytes > LARGE_WRITES_PART * memory.limit_bytes
+        if not short and now - self.refused_at > REFUSED_SECONDS:
+            return ""
+        writes = "writes" if self.refuses_small_writes else "large writes"
+        return f"{MEMORY_NOTE}: {_usage(memory)}, so {writes} that add data are refused"
+
+
+class RoomWatch:
+    """Tracks the servers' free disk space and memory, and refuses writes that do not fit.
+
+    The state machine's thread changes it. Any thread may call ``check_growth`` and ask for texts.
+    """
+
+    def __init__(
+        self, replica: Replica, host: Host, pool: MemoryPool, clock: Callable[[], float]
+    ) -> None:
+        self._replica = replica
+        self._host = host
+        self._pool = pool
+        self._clock = clock
+        self._own = _Room()
+        self._rooms = {host.server_id: self._own}
+        self._disk_full_since = 0.0
+        self._tries = 0
+        self._troubled = False  # the log has said that memory is short
+        self._admitted: list[tuple[int, int, float]] = []  # large writes: index, bytes, when
+        self.disk_refusal = ""  # why this leader takes no writes that add data
+        pool.admit = self.check_growth
+
+    # ----------------------------------------------------------------- reports
+
+    def look(self, has_graph: bool) -> list[DiskRoom | MemoryRoom]:
+        """Measure this server's free disk and memory, and return its reports for the leader."""
+        own, now, measured = self._own, self._clock(), self._pool.measured
+        was_full = own.disk_full
+        disk = DiskRoom(self._host.free_bytes())
+        memory = MemoryRoom(measured.data_bytes, measured.limit_bytes, measured.index)
+        own.update(disk, now)
+        if has_graph:
+            own.update(memory, now)
+        self._rooms = {
+            s: room for s, room in self._rooms.items() if now - room.when < HEARD_SECONDS
+        }
+        self._admitted = [write for write in self._admitted if now - write[2] < HEARD_SECONDS]
+        if own.disk_full and not was_full:
+            self._disk_full_since = now
+            log.error("the disk is nearly full: no writes are taken", free_bytes=own.disk_free)
+        elif was_full and not own.disk_full:
+            log.info("the disk has room again", free_bytes=own.disk_free)
+        self._log_memory(now)
+        leads = bool(self._replica.leading_term)
+        self.disk_refusal = self._disk_refusal() if leads else ""
+        is_full = leads and any(room.memory_full for _, room in self._voters())
+        self._pool.refusing = is_full or bool(self.disk_refusal)
+        understood = has_graph and self._replica.format >= formats.MEMORY_REPORTS
+        return [disk, memory] if understood else [disk]
+
+    def _log_memory(self, now: float) -> None:
+        troubles = {s: text for s, r in self._rooms.items() if (text := r.memory_trouble(now))}
+        if troubles and not self._troubled:
+            log.error("memory is short; delete data, or raise --memory_limit", servers=troubles)
+        elif self._troubled and not troubles:
+            log.info("there is room in memory again")
+        self._troubled = bool(troubles)
+
+    def on_report(self, peer: int, report: DiskRoom | MemoryRoom) -> None:
+        self._rooms.setdefault(peer, _Room()).update(report, self._clock())
+
+    def _voters(self) -> list[tuple[int, _Room]]:
+        """The id and free space of this server, and of each voter that has reported lately."""
+        return [
+            (server, room)
+            for server, room in list(self._rooms.items())
+            if room is self._own or server in self._host.voters()
+        ]
+
+    # ----------------------------------------------------------------- what operators see
+
+    @property
+    def disk_trouble(self) -> str:
+        """A description of this server's shortage of disk space; empty if there is none."""
+        return self._own.disk_trouble()
+
+    @property
+    def memory_trouble(self) -> str:
+        """A description of this server's shortage of memory; empty if there is none."""
+        return self._own.memory_trouble(self._clock())
+
+    def troubles(self) -> dict[int, str]:
+        """A description of each server's shortage of disk space or memory, by server id."""
+        now = self._clock()
+        return {
+            server: text
+            for server, room in list(self._rooms.items())
+            if (text := "; ".join(filter(None, (room.disk_trouble(), room.memory_trouble(now)))))
+        }
+
+    def refused_writes(self) -> str:
+        """Which writes this leader refuses now (``statements/refused_writes.py``); "" for none."""
+        if self.disk_refusal:
+            return ALL
+        now = self._clock()
+        rooms = [room for _, room in self._voters()] if self._replica.leading_term else []
+        if any(room.refuses_small_writes for room in rooms):
+            return ADDING
+        return LARGE if any(room.memory_trouble(now) for room in rooms) else ""
+
+    # ----------------------------------------------------------------- writes
+
+    def admit(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> None:
+        """Reserve memory for a write set before it is proposed, or raise ``GraphError``."""
+        asks = encoded_bytes > SMALL_ENCODED_BYTES or self._pool.refusing or write_set.has_schema
+        if asks and (size_bytes := self.check(database, write_set, encoded_bytes)):
+            self._count(size_bytes, encoded_bytes)
+
+    def check(self, database: Database, write_set: WriteSet, encoded_bytes: int) -> int:
+        """Return the bytes that a write set adds, or raise ``GraphError`` if they have no room."""
+        if growth := growth_bytes(database.head, write_set):
+            growth = max(growth, encoded_bytes)
+            self.check_growth(growth)
+        else:
+            self._use_disk_reserve(encoded_bytes)
+            if encoded_bytes > _MIB:
+                self._check_removal(_APPLIED_PER_BYTE * encoded_bytes)
+        return growth
+
+    def has_disk_reserve(self, size_bytes: int = 0) -> bool:
+        """Whether the logs of this leader and of a majority have room for what frees space."""
+        least = limits.DISK_FREE_BYTES_MIN // _LAST_DISK_PARTS + size_bytes
+        short = [room for _, room in self._voters() if room.disk_free < least]
+        has_room = self._own.disk_free >= least and 2 * len(short) < len(self._host.voters())
+        return has_room or not self.disk_refusal
+
+    def _use_disk_reserve(self, encoded_bytes: int) -> None:
+        if not self.has_disk_reserve(2 * encoded_bytes):  # a past or a change log repeats it
+            raise no_room(
+                "The disks are nearly full, and their reserve has no room for this write. Nothing "
+                "was done. Delete less at once, drop a database, or free some disk space."
+            )
+        for _, room in self._voters() if self.disk_refusal else ():
+            room.disk_free -= encoded_bytes  # until its next report
+
+    def _check_removal(self, size_bytes: int) -> None:
+        """Raise ``GraphError`` if a voter lacks the memory to apply a write that only deletes."""
+        for server, room in self._voters():
+            memory = room.memory
+            if memory and memory.data_bytes + size_bytes > LAST_PART * memory.limit_bytes:
+                raise no_room(
+                    f"Server {server} would need about {size_bytes // _MIB} MiB to delete so much "
+                    f"at once, and its {_usage(memory)} (--memory_limit). Nothing was done. Divide "
+                    "the work into several transactions."
+                )
+
+    def reserve(self, size_bytes: int) -> None:
+        """Reserve memory on all voters for data about to be proposed, or raise ``GraphError``."""
+        self.check_growth(size_bytes)
+        self._count(size_bytes)
+
+    def _count(self, size_bytes: int, encoded_bytes: int = 0) -> None:
+        """Count admitted data against the room of all voters."""
+        if size_bytes > SMALL_GROWTH_BYTES:
+            replica = self._replica
+            entries = len(replica.pending) + 1 + encoded_bytes // FRAGMENT_BYTES
+            self._admitted.append((replica.applied_index + entries, size_bytes, self._clock()))
+        elif self._pool.refusing:
+            for _, room in self._voters():
+                if room.memory_full:
+                    room.reserve_used_bytes += size_bytes + _ENTRY_BYTES
+
+    def check_growth(self, size_bytes: int, part: float = LARGE_WRITES_PART) -> None:
+        """Raise ``GraphError`` if ``size_bytes`` more would exceed ``part`` of a voter's limit."""
+        if size_bytes and self.disk_refusal:
+            raise no_room(self.disk_refusal)
+        small = size_bytes <= SMALL_GROWTH_BYTES
+        if not size_bytes or (small and not self._pool.refusing):
+            return
+        now = self._clock()
+        for server, room in self._voters():
+            if (memory := room.memory) is None:
+                continue
+            coming = sum(size for index, size, _ in self._admitted if index > memory.index)
+            fits = memory.data_bytes + coming + size_bytes <= part * memory.limit_bytes
+            if room.refuses_small_writes if small else not fits:
+                room.refused_at = now
+                raise no_room(_memory_text(server, memory, size_bytes))
+
+    def _disk_refusal(self) -> str:
+        voters = self._host.voters()
+        if self._own.disk_full:
+            return _disk_text(f"server {self._host.server_id}, which leads,", self._own.disk_free)
+        full = {server: room.disk_free for server, room in self._voters() if room.disk_full}
+        if not full or 2 * (len(voters) - len(full)) > len(voters):
+            return ""
+        names = ", ".join(str(server) for server in sorted(full))
+        return _disk_text(f"each of the servers {names}", min(full.values()))
+
+    def successor(self) -> int:
+        """The server that should take over from this leader, whose disk is nearly full, or 0.
+
+        A majority must have room, and the successor must have reported room since this disk became
+        full, because both may use the same disk.
+        """
+        if not self._own.disk_full:
+            return 0
+        voters: Collection[int] = self._host.voters()
+        others = sorted(set(voters) - {server for server, room in self._voters() if room.disk_full})
+        if 2 * len(others) <= len(voters):
+            return 0
+        ready = [
+            peer
+            for peer in others
+            if peer not in self._host.witnesses()
+            and peer in self._rooms
+            and self._rooms[peer].when > self._disk_full_since
+        ]
+        self._tries += 1  # the one that was asked last may be away
+        return ready[self._tries % len(ready)] if ready else 0
+
+
+def _usage(memory: MemoryRoom) -> str:
+    return f"data takes {memory.data_bytes // _MIB} of {memory.limit_bytes // _MIB} MiB"
+
+
+def _memory_text(server: int, memory: MemoryRoom, size_bytes: int) -> str:
+    return (
+        f"Server {server} has no room in memory for this write, which would add about "
+        f"{-(-size_bytes // _MIB)} MiB: its {_usage(memory)} (--memory_limit), and "
+        f"{1 - LARGE_WRITES_PART:.0%} are kept for queries. Nothing was done. Reads, deletes and "
+        "DROP INDEX still work. Delete data, or restart the servers with a higher limit."
+    )
+
+
+def _disk_text(who: str, free: int) -> str:
+    return (
+        f"The disk of {who} is nearly full: {free // _MIB} MiB are free, "
+        f"{limits.DISK_FREE_BYTES_MIN // _MIB} MiB are kept. Nothing was done. Reads go on. "
+        "Delete data, drop a database or free some disk space, and writes are accepted again."
+    )

@@ -1,0 +1,334 @@
+"""The state machine of a server: it applies committed entries, and follows the server's role.
+
+One thread calls ``StateMachine`` (``server/threads.py``). It owns the replica, and with it the two
+orders that must agree: that in which writes are executed on the head, and that in which their
+entries are proposed. Its parts take the requests of clients: ``reading``, ``writer``, ``commands``
+and ``archiving``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf
+from typing import NoReturn
+
+from rayft.actors.base import limits
+from rayft.actors.base.errors import Diverged
+from rayft.actors.base.logs import log
+from rayft.actors.database.databases.standby_reports import notes_of
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.scheduler import Replies
+from rayft.actors.database.rpc.peer_messages import (
+    DigestFound,
+    DiskRoom,
+    EmptyEntryWanted,
+    FreshnessTold,
+    ImageWanted,
+    MemoryRoom,
+    Note,
+    SendNote,
+)
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commands import CommandQueue
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
+from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.log_archiving import LogArchiving
+from rayft.actors.database.state_machine.log_commands import DigestAsked
+from rayft.actors.database.state_machine.reading import Reading
+from rayft.actors.database.state_machine.replica import Replica, Speculation
+from rayft.actors.database.state_machine.restore import Restorer
+from rayft.actors.raft.messages import Entry, EntryKind, TransferLeadership
+from rayft.actors.raft.ready import RefusalReason, Role, SoftState
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.store import Root
+
+__all__ = ["StateMachine"]
+
+# What another server has said of its health is shown for so long.
+UNHEALTHY_SECONDS = 6.0
+
+
+class StateMachine:
+    """Applies committed entries to ``replica``, which nothing else may change.
+
+    ``watch`` compares digests between servers; None gives one with the default settings.
+    """
+
+    has_graph = True
+    damage = ""  # which databases are damaged here, and the remedy
+
+    def __init__(
+        self, replica: Replica, executor: Executor, host: Host, watch: DigestWatch | None = None
+    ) -> None:
+        runtime = executor.runtime
+        self.replica = replica
+        self.executor = executor
+        self.host = host
+        self._clock = runtime.clock
+        self.reading = Reading(replica, executor, host)
+        self.writer = Writer(replica, executor, host)
+        self._restorer = Restorer(replica, executor, self.writer, host)
+        self.commands = CommandQueue(replica, executor, self.writer, self._restorer, host)
+        self.archiving = LogArchiving(replica, executor, self.writer, host)
+        self.room = self.writer.room
+        self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
+        self._unhealthy: dict[int, tuple[float, str]] = {}  # by server: when it said what
+        self._known_cluster = replica.cluster_id, replica.format
+        self._functions: Mapping[str, bytes] | None = None  # that the engines have
+        self._update_executor()
+
+    @property
+    def health(self) -> str:
+        """A description of this server's health problem; empty if it has none."""
+        if trouble := "; ".join(filter(None, (self.room.disk_trouble, self.damage))):
+            return trouble
+        if self.watch.undecided:
+            return (
+                f"the servers' graphs differ as of log index {self.watch.undecided}, and no "
+                "majority agrees"
+            )
+        return ""
+
+    def note_health(self, peer: int, text: str) -> None:
+        """Record another server's health problem; an empty text ends it."""
+        self._unhealthy[peer] = (self._clock() if text else -inf), text
+
+    def unhealthy(self) -> dict[int, str]:
+        """The health problems of this server and of others, by server id.
+
+        Any thread may call it.
+        """
+        since = self._clock() - UNHEALTHY_SECONDS
+        found = self.room.troubles()
+        found |= {peer: text for peer, (at, text) in list(self._unhealthy.items()) if at > since}
+        texts = self.health, self.room.memory_trouble, self.archiving.health
+        replica, now = self.replica, self.executor.runtime.time_of_day()
+        standby = notes_of(replica.standby, replica.databases.directory, now)
+        health = "; ".join(filter(None, (*texts, *standby)))
+        return {**found, self.host.server_id: health} if health else found
+
+    # ----------------------------------------------------------------- the log
+
+    def may_put_off(self, entries: Sequence[Entry]) -> bool:
+        """Whether applying these entries may be deferred, since no request waits for them.
+
+        Several entries in a row take a follower less time each, and leave the processor to the
+        leader while its clients wait. A read that comes meanwhile is queued behind them.
+        """
+        if self.replica.soft_state.role is Role.LEADER or self.reading.waits:
+            return False
+        return all(log_commands.is_transactions(entry.data) for entry in entries)
+
+    def apply(self, entries: Sequence[Entry]) -> None:
+        """Apply committed entries, and answer the requests in them."""
+        replies: Replies = []
+        # A leader has applied its entries beforehand, and a server alone has no other to ask.
+        if sheds := self.replica.soft_state.leader not in (0, self.host.server_id):
+            self.reading.begin_applying()
+        for entry in entries:
+            staged = self.replica.staged.size
+            is_end = staged and log_commands.is_staged_transactions(entry.data)
+            size = len(entry.data) + (staged if is_end else 0)
+            self.executor.memory.applying(size)
+            self.watch.applying(size)
+            speculation = self._apply_one(entry)
+            if speculation is not None:
+                replies += self.writer.committed(speculation, entry.index)
+            elif entry.kind is EntryKind.NOOP and entry.term == self.replica.soft_state.term:
+                self._maybe_lead(entry.term)
+        if sheds:
+            self.reading.end_applying()
+        self._update_executor()
+        self.host.post_applied(entries[-1].index)
+        # The view comes first: a reply releases locks, whose next holders must see this commit.
+        self.reading.serve()
+        self.executor.reply_all(replies)
+        self._note_cluster()
+
+    def _apply_one(self, entry: Entry) -> Speculation | None:
+        """Apply one entry to the replica. Raises ``Diverged`` if this server's graph is wrong."""
+        try:
+            speculation = self.replica.apply(entry)
+        except CorruptionError:
+            raise  # of a newer version: nothing is wrong with the graph
+        except GraphError as error:
+            # The leader has executed it, and so must everybody else be able to.
+            text = f"log entry {entry.index} cannot be applied to this server's graph: {error}"
+            self._give_up(Divergence(entry.index, entry.index, text))
+        check = self.replica.check
+        if isinstance(check, DigestAsked):
+            databases = filter(None, map(self.replica.databases.get, check.databases))
+            self.watch.asked(entry.index, *(d.committed() or Root.empty() for d in databases))
+            for number in check.databases:
+                self.replica.databases.compared(number)
+        elif check is not None:
+            self.watch.agreed(check, entry.index)
+            self._look_for_divergence()
+        return speculation
+
+    def restored(self) -> None:
+        """Update the executor and serve waiting reads, after a snapshot has replaced the state."""
+        self.watch.reset()
+        self._update_executor()
+        self._note_cluster()
+        self.reading.serve()
+
+    def _update_executor(self) -> None:
+        """Give the executor the replica's current functions, directory and users."""
+        replica = self.replica
+        if self._functions != replica.functions:
+            self._functions = replica.functions
+            self.executor.set_functions(replica.databases, replica.functions)
+        self.executor.set_directory(replica.databases.directory)
+        if self.has_graph:  # otherwise it knows no users, and must not take their logins for over
+            self.executor.set_users(replica.users, replica.applied_index)
+
+    def _note_cluster(self) -> None:
+        known = self.replica.cluster_id, self.replica.format
+        if known != self._known_cluster:
+            self._known_cluster = known
+            self.host.cluster_changed(*known)
+
+    # ----------------------------------------------------------------- leading
+
+    def role_changed(self, state: SoftState) -> None:
+        replica = self.replica
+        before, replica.soft_state = replica.soft_state, state
+        if replica.leading_term and (
+            state.role is not Role.LEADER or state.term != replica.leading_term
+        ):
+            self.reading.freshness.leads()
+            self._restorer.lose()
+            self.writer.stop_leading()
+        if state.leader != before.leader:
+            self.reading.leader_changed()
+
+    def proposal_refused(self, token: int, reason: RefusalReason) -> None:
+        """Undo a proposal that Raft has refused to append, and those that build on it."""
+        if self.replica.is_pending(token):  # otherwise what is pending was built without it
+            self._restorer.lose()
+            self.writer.refused(token, reason)
+
+    def _maybe_lead(self, term: int) -> None:
+        replica = self.replica
+        if replica.soft_state.role is Role.LEADER and not replica.leading_term:
+            replica.lead(term)
+            log.info("elected leader", term=term, applied=replica.applied_index)
+            self._name_cluster()
+
+    def _name_cluster(self) -> None:
+        """As the first leader, draw the cluster's id and propose it, unless the log has one."""
+        replica = self.replica
+        if replica.leading_term and not replica.cluster_id and not replica.pending:
+            # In this server's own format: nobody older has to read this log.
+            cluster_id, format = self.host.new_id(), replica.newest_format
+            named = replica.name_graph(cluster_id, format)
+            self.writer.propose(log_commands.encode_cluster(cluster_id, format), written=named)
+
+    def _raise_format(self) -> None:
+        """Raise the log's format once all members read a newer one."""
+        common, _ = self.host.member_formats()
+        if common > self.replica.format and self.writer.has_room():
+            named = self.replica.name_graph(self.replica.cluster_id, common)
+            self.writer.propose(log_commands.encode_format(common), written=named)
+
+    def turn(self) -> float:
+        """Execute the waiting commands and writes, after each batch of tasks.
+
+        Returns the seconds after which to call it again, or 0 if that is not needed.
+        """
+        self._restorer.turn()
+        self.commands.turn()
+        return self.writer.turn()
+
+    def sweep(self, now: float) -> None:
+        """Do the periodic work, and drop the requests that have waited for too long."""
+        self.reading.sweep(now)
+        self.writer.sweep(now)
+        self._name_cluster()
+        self._raise_format()
+        self._restorer.sweep(now)
+        self.commands.sweep()
+        self._compare_digests()
+        self._look_at_room()
+        self.executor.transactions.sweep(now)
+        self.executor.query_log.sweep(now)
+        oldest = self.executor.transactions.oldest_write_versions()
+        for database in oldest:
+            database.locks.sweep(now)
+        databases = self.replica.databases
+        databases.forget_conflicts(oldest)
+        self.close_idle(now)
+
+    def close_idle(self, now: float, *, all_branches: bool = False) -> None:
+        """Close the graphs of idle databases; with ``all_branches``, of any branch not in use."""
+        databases = self.replica.databases
+        if databases.branched or len(databases.open) > limits.OPEN_DATABASES_MIN:
+            in_use = {transaction.database for transaction in self.executor.transactions.all()}
+            seconds = -inf if all_branches else limits.DATABASE_IDLE_SECONDS
+            if databases.close_branches(now, in_use, seconds) + databases.close_idle(now, in_use):
+                self.executor.memory.freed()
+
+    # ----------------------------------------------------------------- other servers
+
+    def on_peer_note(self, peer: int, note: Note) -> None:
+        if isinstance(note, DigestFound) and peer in self.host.voters():
+            self.watch.reported(peer, note)
+        elif isinstance(note, ImageWanted):
+            if peer not in self.host.witnesses():
+                text = f"diverged, and is being sent another state: {note.offset} bytes so far"
+                self.note_health(peer, text)
+            self.host.send_image(peer, note)
+        elif isinstance(note, (DiskRoom, MemoryRoom)):
+            self.room.on_report(peer, note)
+        elif isinstance(note, FreshnessTold):
+            self.reading.on_leader_index(note)
+        elif isinstance(note, EmptyEntryWanted):
+            self.writer.extend_log(note.index)
+
+    def ask_for_entry(self, index: int) -> None:
+        """Ask the leader, which may be this server, to make the log reach ``index``."""
+        if self.replica.leading_term:
+            self.writer.extend_log(index)
+        else:
+            self._tell_leader(EmptyEntryWanted(index))
+
+    def _look_at_room(self) -> None:
+        reports = self.room.look(has_graph=True)
+        if not self.replica.leading_term:
+            for report in reports:
+                self._tell_leader(report)
+        elif successor := self.room.successor():
+            log.warning("another server, whose disk has room, is to lead", server=successor)
+            self.host.post(TransferLeadership(NOBODYS_TOKEN, successor))
+
+    def _tell_leader(self, note: Note) -> None:
+        if self.replica.soft_state.leader:
+            self.host.post(SendNote(self.replica.soft_state.leader, note))
+
+    def _compare_digests(self) -> None:
+        """Report this server's digest, or as the leader drive the comparison forward."""
+        self._look_for_divergence()
+        if not self.replica.leading_term:
+            if (report := self.watch.report()) is not None:
+                self._tell_leader(report)
+        elif not self.writer.is_late():
+            voters = set(self.host.voters()) - set(self.host.witnesses())
+            _, alike = self.host.member_formats()  # two versions may take digests in two ways
+            may_ask = len(voters) > 1 and alike and not self.room.disk_refusal
+            if (verdict := self.watch.verdict(voters)) is not None:
+                self.writer.propose(log_commands.encode_digest(verdict.index, verdict.digest))
+            elif may_ask and self.watch.due(self.replica.applied_index):
+                numbers = self.replica.databases.to_compare(limits.DIGEST_DATABASES_MAX)
+                self.writer.propose(log_commands.encode_digest_asked(numbers))
+
+    def _look_for_divergence(self) -> None:
+        if (divergence := self.watch.divergence()) is not None:
+            self._give_up(divergence)
+
+    def _give_up(self, divergence: Divergence) -> NoReturn:
+        log.critical("this server has diverged and stops serving", found=divergence.found)
+        self.host.diverged(divergence)
+        raise Diverged(divergence.found)

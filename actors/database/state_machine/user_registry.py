@@ -1,0 +1,146 @@
+"""The servers' side of users and roles: the leader changes them, and any server reports them.
+
+The leader decides on a change from the users as they are (``user_changes.py``). What they are
+afterwards goes through the log as an entry of its own (``log_commands.UsersChanged``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any
+
+from rayft.actors.base import formats
+from rayft.actors.database.auth.roles import PUBLIC, encode_privileges
+from rayft.actors.database.auth.user_changes import OwnPassword, change_from, decide, privileges_for
+from rayft.actors.database.auth.users import User, Users
+from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.commit.entry import transaction_id
+from rayft.actors.database.state_machine.log_commands import UsersChanged
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt import status as codes
+from rayft.bolt.records import decode_parameters
+from rayft.graph.errors import GraphError
+
+__all__ = ["identity", "shown_users", "users_change"]
+
+_USERS_SINCE = 2  # the format (``formats.py``) that users came with
+
+
+def users_change(
+    context: RequestContext, replica: Replica, guard: Guard, unique: str
+) -> bytes | None:
+    """The log's command for a change of users or roles; None if it changes nothing.
+
+    ``unique`` is a random text. For a dry run that would change something, the command is empty.
+    """
+    request, users = context.request, replica.users
+    assert isinstance(request, (requests.ChangeUsers, requests.ChangeOwnPassword))
+    record = decode_parameters(request.change, DIALECTS[0])
+    is_dry_run = record.pop("dry_run", False)
+    change = change_from(record)
+    if isinstance(change, OwnPassword) is not isinstance(request, requests.ChangeOwnPassword):
+        raise ValueError("a change of users came by the wrong way")
+    if request.impersonated:
+        raise GraphError(
+            "Users, roles and privileges cannot be changed while a user is impersonated. Nothing "
+            "was changed.",
+            code=codes.FORBIDDEN,
+        )
+    for action in privileges_for(change):
+        guard.require(request, action)
+    asker, has_ids = users.logged_in(request.login), replica.format >= formats.IDENTITIES
+    decided = decide(change, users, replica.databases.directory, asker, unique if has_ids else "")
+    if decided is None:
+        return None
+    formats.require(_USERS_SINCE, replica.format, "Users")
+    if decided.needs_format_4:
+        formats.require(formats.ROLES, replica.format, "Roles, privileges and home databases")
+    if any(role.former_names for role in decided.roles):
+        formats.require(formats.IDENTITIES, replica.format, "The new name of a role")
+    if is_dry_run:
+        return b""
+    return log_commands.encode_users(UsersChanged(decided, transaction_id(context)))
+
+
+def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:
+    """What a gateway must know to check a user's password. Its hash is None for no such user.
+
+    ``current`` says that this server has applied all that it ever had, so that an unknown user
+    really does not exist.
+    """
+    user = users.named(name)
+    found: dict[str, Any] = {"password": None, "login": 0, "suspended": False}
+    if user is not None:
+        found = {"password": user.password, "login": user.login, "suspended": user.suspended}
+    return {
+        **found,
+        "current": current,
+        "users": len(users),
+        "administered": users.has_administrator,
+    }
+
+
+def shown_users(
+    guard: Guard, directory: Directory, request: requests.ShowUsers | requests.ShowMyself
+) -> list[dict[str, Any]] | dict[str, Any]:
+    """The value of the reply to a request about users, roles or privileges.
+
+    For users it is a list of their records. Otherwise it is a map with ``users``, the privileges of
+    ``roles`` as JSON, and the names of the ``databases`` in those privileges by their numbers.
+    """
+    users = guard.users
+    if isinstance(request, requests.ShowMyself):
+        myself = guard.user(request)
+        found = [] if myself is None else [myself]
+        if request.with_privileges:
+            return _privileges(users, directory, found, _roles_of(found))
+        administers = {"administers": guard.administers(request)}
+        return [_record(users, user) | administers for user in found]
+    if request.wanted == "users":
+        return [_record(users, user, with_hash=request.with_hashes) for user in users.all()]
+    if request.wanted != "privileges":
+        members = users.all() if request.wanted == "members" else ()
+        records = [_record(users, user) for user in members]
+        return {"users": records, "roles": dict.fromkeys(users.roles, "[]"), "databases": {}}
+    if request.users:
+        found = [user for name in sorted(set(request.users)) if (user := users.named(name))]
+        return _privileges(users, directory, found, _roles_of(found))
+    with_own = [] if request.roles else [user for user in users.all() if user.privileges]
+    return _privileges(users, directory, with_own, request.roles or users.roles)
+
+
+def _roles_of(found: Iterable[User]) -> set[str]:
+    return {role for user in found for role in (PUBLIC, *user.roles)}
+
+
+def _record(users: Users, user: User, *, with_hash: bool = False) -> dict[str, Any]:
+    return {
+        "name": user.name,
+        "roles": [role for role in user.roles if role in users.roles],  # a token may name others
+        "change_required": user.change_required,
+        "suspended": user.suspended,
+        "home": user.home,
+        **({"password": user.password} if with_hash else {}),
+    }
+
+
+def _privileges(
+    users: Users, directory: Directory, found: Iterable[User], names: Iterable[str]
+) -> dict[str, Any]:
+    roles = {name: users.roles[name] for name in sorted(names) if name in users.roles}
+    numbers = {number for role in roles.values() for number in role.by_database}
+    records = []
+    for user in found:
+        numbers.update(privilege.database for privilege in user.privileges)
+        records.append(_record(users, user) | {"privileges": encode_privileges(user.privileges)})
+    databases = filter(None, map(directory.numbered, sorted(numbers)))
+    return {
+        "users": records,
+        "roles": {name: role.encoded for name, role in roles.items()},
+        "databases": {str(record.number): record.name for record in databases},
+    }

@@ -1,0 +1,84 @@
+"""Parses and validates commands about servers, and lists the columns of SHOW SERVERS."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from rayft.actors.base.addresses import join_host_port, parse_address
+from rayft.actors.base.config import SERVER_ID_MAX
+from rayft.actors.database.databases.standby_reports import STANDBY_NOTE
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax.commands import AddServer, Command, ReplaceServer, ServerAction
+from rayft.graph.errors import CypherSyntaxError
+
+__all__ = [
+    "DAMAGE_NOTE",
+    "MEMORY_NOTE",
+    "OPEN_NOTE",
+    "SERVER_COLUMNS",
+    "checked",
+    "obstacles",
+    "parse_server_action",
+]
+
+# What SHOW SERVERS shows of each server; docs/guides/membership.md explains them.
+SERVER_COLUMNS = [
+    "id",
+    "address",
+    "bolt_address",
+    "role",
+    "health",
+    "match_index",
+    "lag",
+    "last_heard_ms",
+    "note",
+    "incarnation",
+    "version",
+]
+# The one note that speaks of no trouble with the server. Notes are joined by "; ".
+OPEN_NOTE = (
+    "treats every client as an administrator, although there are users: start it with "
+    "--auth_enabled"
+)
+# How a note begins that says that a server is short of memory.
+MEMORY_NOTE = "its memory is nearly full"
+# Likewise, that some of its blocks are damaged. It serves the other databases.
+DAMAGE_NOTE = "has damaged blocks"
+
+
+def obstacles(notes: str) -> list[str]:
+    """Those of a server's notes in SHOW SERVERS that forbid stopping another server.
+
+    Lack of memory is not among them: all servers have it at once, and a higher limit takes a
+    restart of each. Neither is what a standby lacks of another cluster.
+    """
+    return [
+        n
+        for n in notes.split("; ")
+        if n and n != OPEN_NOTE and not n.startswith((MEMORY_NOTE, STANDBY_NOTE))
+    ]
+
+
+def parse_server_action(text: str) -> ServerAction:
+    """Parse and validate a command about servers. Raises ``CypherSyntaxError``."""
+    command = parse(text)
+    if not isinstance(command, Command) or not isinstance(command.action, ServerAction):
+        raise CypherSyntaxError("This is not a command about servers.")
+    return checked(command.action)
+
+
+def checked(action: ServerAction) -> ServerAction:
+    """Validate a command about servers, and return it with its address in canonical form.
+
+    Raises:
+        CypherSyntaxError: an id or the address is not valid.
+    """
+    for server_id in (getattr(action, "old_id", 1), getattr(action, "server_id", 1)):
+        if server_id > SERVER_ID_MAX:
+            raise CypherSyntaxError(f"{server_id} is not a server id from 1 to {SERVER_ID_MAX}.")
+    if not isinstance(action, AddServer | ReplaceServer):
+        return action
+    try:
+        return replace(action, address=join_host_port(*parse_address(action.address, "rpc_port")))
+    except ValueError as error:
+        raise CypherSyntaxError(str(error)) from None

@@ -1,0 +1,189 @@
+"""Whether a client's text is a command or an ordinary query.
+
+A query that was seen before costs one lookup. Of any other text only the first words are read,
+unless they begin a command. Only queries are remembered, since commands may hold passwords.
+"""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from enum import Enum, auto
+from itertools import pairwise
+from typing import Final
+
+from rayft.actors.database.statements.rules import PROCEDURE_RULES, RULES, Rule
+from rayft.actors.database.statements.use_clauses import UseClauses, find_use_clauses, without_use
+from rayft.graph.cypher.parser.commands.grammar import opening
+from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax import (
+    CallProcedure,
+    CallSubquery,
+    Mode,
+    Query,
+    Return,
+    SchemaCommand,
+    Unwind,
+    With,
+)
+from rayft.graph.cypher.syntax.commands import Action, Command, TransactionControl
+from rayft.graph.errors import CypherError, CypherSyntaxError
+
+__all__ = [
+    "Invalid",
+    "ProcedureCalls",
+    "QueryWithTables",
+    "TransactionUse",
+    "classify",
+    "rules_of",
+    "runs_on_system",
+    "transaction_use",
+    "use_clauses",
+]
+
+# A gateway parses commands in its event loop, which this keeps short.
+COMMAND_CHARS_MAX: Final = 256 * 1024
+# The queries that are remembered take 16 MiB at most.
+QUERIES_MAX: Final = 4_096
+QUERY_CHARS_MAX: Final = 2_048
+
+_queries: dict[str, UseClauses | None] = {}
+# A text in lower case that lacks this has no SHOW TRANSACTIONS or SHOW DATABASES.
+_MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
+# A query in lower case that lacks this neither changes the schema nor commits by itself.
+_MAY_NEED_ITS_OWN: Final = re.compile(r"index|constraint|schema|transactions|periodic|\\u")
+_SCHEMA_PROCEDURE: Final = re.compile(r"(apoc\.)?schema\.assert|db\.index\.\w+\.(create|drop)\w*")
+
+
+class TransactionUse(Enum):
+    """Whether a statement can share a transaction, needs its own, or commits several."""
+
+    SHARED = auto()  # it can be one of several statements that change data
+    OWN = auto()  # it is a command, or changes the schema
+    SEVERAL = auto()  # it commits its work in batches
+
+
+@dataclass(frozen=True, slots=True)
+class Invalid(Action):
+    """The action of a text that begins like a command and has a syntax error."""
+
+    error: CypherError
+
+
+@dataclass(frozen=True, slots=True)
+class ProcedureCalls(Action):
+    """A query that calls only procedures of ``PROCEDURE_RULES``, and does not use the graph."""
+
+    query: Query
+    calls: tuple[CallProcedure, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class QueryWithTables(Action):
+    """A query of the graph with SHOW TRANSACTIONS or SHOW DATABASES among its clauses.
+
+    A server runs it, and the gateway adds the rows of ``tables`` to its parameters.
+    """
+
+    tables: frozenset[str]
+
+
+def classify(text: str) -> Command | None:
+    """Parse ``text`` if it is a command; return None for a query that a server runs as it is."""
+    if text in _queries:
+        return None
+    use = find_use_clauses(text)
+    command = _classify(text if use is None else use.text)
+    if command is None and len(text) <= QUERY_CHARS_MAX:
+        if len(_queries) >= QUERIES_MAX:
+            _queries.clear()
+        _queries[text] = use
+    return command
+
+
+def use_clauses(text: str) -> UseClauses | None:
+    """Return a statement's USE clauses, in one lookup if ``classify`` has remembered the query."""
+    try:
+        return _queries[text]
+    except KeyError:
+        return find_use_clauses(text)
+
+
+def rules_of(command: Command) -> tuple[Rule, ...]:
+    """The rule of a command, or those of its calls; none for a wrong command or a query."""
+    action = command.action
+    if isinstance(action, ProcedureCalls):
+        return tuple(PROCEDURE_RULES[call.name.lower()] for call in action.calls)
+    return (RULES[type(action)],) if type(action) in RULES else ()
+
+
+def runs_on_system(text: str) -> bool:
+    """Whether a session on the database ``system``, which has no graph, may send a statement."""
+    start = opening(text)
+    return (
+        bool(start.command)
+        or start.words[:1] == ("SHOW",)
+        or start.procedure.startswith("dbms.")
+        or start.procedure in ("db.ping", "mg.procedures")
+    )
+
+
+def transaction_use(text: str) -> TransactionUse:
+    """Return which transactions a statement needs. A wrong one fails in any of them."""
+    if (command := classify(text)) is not None:
+        is_query = isinstance(command.action, (QueryWithTables, TransactionControl))
+        return TransactionUse.SHARED if is_query else TransactionUse.OWN
+    if not _MAY_NEED_ITS_OWN.search(text.lower()):
+        return TransactionUse.SHARED
+    try:
+        statement = parse(without_use(text))
+    except CypherError:
+        return TransactionUse.OWN
+    if not isinstance(statement, Query):
+        return TransactionUse.OWN if isinstance(statement, SchemaCommand) else TransactionUse.SHARED
+    clauses = [clause for part in statement.parts for clause in part.clauses]
+    calls = [clause.name.lower() for clause in clauses if isinstance(clause, CallProcedure)]
+    if any(isinstance(each, CallSubquery) and each.transactions for each in clauses):
+        return TransactionUse.SEVERAL
+    changes_schema = any(map(_SCHEMA_PROCEDURE.fullmatch, calls))
+    return TransactionUse.OWN if changes_schema else TransactionUse.SHARED
+
+
+def _classify(text: str) -> Command | None:
+    start = opening(text)
+    name = start.command
+    if name or start.procedure in PROCEDURE_RULES:
+        try:
+            if len(text) > COMMAND_CHARS_MAX:
+                raise CypherSyntaxError(f"A command has at most {COMMAND_CHARS_MAX} characters.")
+            statement = parse(text)
+        except CypherError as error:
+            return Command(Invalid(error), name, text, secret=start.secret)
+        if isinstance(statement, Command):
+            return statement
+        if isinstance(statement, Query) and (calls := _procedure_calls(statement)):
+            return Command(ProcedureCalls(statement, calls), "", text)
+    if _MAY_SHOW.search(text.lower()) and (tables := _tables_shown(text)):
+        return Command(QueryWithTables(tables), "", text, version=start.version)
+    return None
+
+
+def _procedure_calls(query: Query) -> tuple[CallProcedure, ...]:
+    """The calls of a query that a gateway can run by itself; none for any other query."""
+    clauses = [clause for part in query.parts for clause in part.clauses]
+    calls = tuple(clause for clause in clauses if isinstance(clause, CallProcedure))
+    fits = all(isinstance(each, CallProcedure | With | Unwind | Return) for each in clauses)
+    known = all(call.name.lower() in PROCEDURE_RULES for call in calls)
+    return calls if fits and known and query.mode is Mode.RUN else ()
+
+
+def _tables_shown(text: str) -> frozenset[str]:
+    try:
+        tokens = tokenize(text)
+    except CypherError:
+        return frozenset()
+    words = (value.upper() for value in tokens.values)
+    pairs = pairwise(word for word in words if word not in ("ALL", "DEFAULT", "HOME"))
+    shown = {what.removesuffix("S").lower() + "s" for show, what in pairs if show == "SHOW"}
+    return frozenset(shown & {"databases", "transactions"})

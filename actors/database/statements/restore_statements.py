@@ -1,0 +1,174 @@
+"""``BACKUP ...`` and ``RESTORE DATABASE ...``: their parameters and results.
+
+::
+
+    BACKUP DATABASE            rows of one column, ``part``: the bytes of a backup file, with the
+                               session's database, or with all if that is ``system`` or unnamed.
+                               $known, if given, has the names of blocks to leave out, and
+                               $contents asks for a manifest (``storage/backup_manifest.py``)
+    BACKUP LOG                 $after, $archived, $archived_ms: one row: the cluster's id, the log
+                               index at which a new archive begins, and as ``log_file.py`` has them
+                               some committed entries behind $after (-1: none), or null if they are
+                               gone. The last one that is archived for good has the index $archived
+                               (0: none) and the time $archived_ms. Changes of users are blank
+                               unless $users is true
+    RESTORE DATABASE BEGIN     $size, $replace: one row, ``restore``: the name of this restore.
+                               With $blocks, a graph's UUID, a second column says that the parts
+                               are to be that graph's blocks. Older servers ignore $blocks.
+                               $branches, as JSON: those whose blocks come, too. A third column then
+                               has the log's format. With $follows the restore fails unless the
+                               database is still a standby at its end
+    RESTORE DATABASE PART      $restore, $offset, $data: the next bytes of the file or the blocks.
+                               One row: "done", or why these blocks must be sent again later
+    RESTORE DATABASE END       $restore: the file becomes the graph of the session's database.
+                               $tops, as JSON: the top blocks of each base and its branch
+    RESTORE DATABASE CANCEL    $restore
+    RESTORE DATABASE ACCESS    $access, and one row, both JSON (``auth/restored_access.py``)
+    RESTORE DATABASE STATUS    stores a standby's $report, or else returns the stored ones, as JSON
+
+They are sent as autocommit statements. ``memgraph_ha backup`` and ``restore``, and ``backup`` and
+``restore`` of the Python handle, do the whole of it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, TypeAlias, TypeVar
+from uuid import UUID
+
+from msgspec import MsgspecError, json
+
+from rayft.actors.base import limits
+from rayft.actors.database.auth.restored_access import AccessRequest
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.databases.standby_reports import REPORT_BYTES_MAX, StandbyReport
+from rayft.bolt import status as codes
+from rayft.graph.cypher.parser.parser import parse
+from rayft.graph.cypher.syntax.commands import Command, RestoreDatabase, RestorePart
+from rayft.graph.errors import GraphError
+
+__all__ = [
+    "BeginRestore",
+    "CancelRestore",
+    "EndRestore",
+    "PartOfRestore",
+    "RestoreStatement",
+    "StandbyStatus",
+    "parse_restore",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class BeginRestore:
+    size: int  # of the whole file
+    replace: bool  # whether there may be a graph already
+    blocks: str | None = None  # the UUID of a graph that is offered as blocks, or empty for none
+    branches: tuple[DatabaseRecord, ...] = ()
+    follows: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class PartOfRestore:
+    restore: str
+    offset: int
+    data: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class EndRestore:
+    restore: str
+    tops: tuple[bytes, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class StandbyStatus:
+    report: StandbyReport | None
+
+
+@dataclass(frozen=True, slots=True)
+class CancelRestore:
+    restore: str
+
+
+RestoreStatement: TypeAlias = (
+    BeginRestore | PartOfRestore | EndRestore | CancelRestore | AccessRequest | StandbyStatus
+)
+_T = TypeVar("_T")
+
+
+def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
+    """A step of a restore with the values of its parameters. Raises ``GraphError``."""
+    command = parse(text)
+    if not isinstance(command, Command) or not isinstance(
+        command.action, RestoreDatabase | RestorePart
+    ):
+        raise _wrong("This is not a step of RESTORE DATABASE")
+    verb = command.name.split()[-1]
+    if verb == "ACCESS":
+        if (request := _decoded(parameters, "access", AccessRequest)) is None:
+            raise _wrong("$access is missing")
+        return request
+    if verb == "STATUS":
+        report = _decoded(parameters, "report", StandbyReport)
+        if report is not None and len(parameters["report"]) > REPORT_BYTES_MAX:
+            raise _wrong(f"$report must have at most {REPORT_BYTES_MAX} bytes")
+        return StandbyStatus(report)
+    if verb == "BEGIN":
+        size = _value(parameters, "size", int)
+        if size > limits.RESTORE_BYTES_MAX:
+            raise _wrong(
+                f"The backup has {size} bytes, more than the memory of this server "
+                f"({limits.RESTORE_BYTES_MAX} bytes)"
+            )
+        if size < 1:
+            raise _wrong(f"$size must be at least 1, not {size}")
+        return BeginRestore(
+            size,
+            _value(parameters, "replace", bool),
+            _uuid(parameters),
+            _decoded(parameters, "branches", tuple[DatabaseRecord, ...]) or (),
+            parameters.get("follows") is True,
+        )
+    restore = _value(parameters, "restore", str)
+    if verb == "END":
+        return EndRestore(restore, _decoded(parameters, "tops", tuple[bytes, ...]) or ())
+    if verb == "CANCEL":
+        return CancelRestore(restore)
+    data = _value(parameters, "data", bytes)
+    if not 1 <= len(data) <= limits.RESTORE_PART_BYTES_MAX:
+        raise _wrong(f"$data must have from 1 to {limits.RESTORE_PART_BYTES_MAX} bytes")
+    return PartOfRestore(restore, _value(parameters, "offset", int), data)
+
+
+def _decoded(parameters: Mapping[str, Any], name: str, kind: type[_T]) -> _T | None:
+    """The value of a parameter that holds JSON; None if it is missing."""
+    if parameters.get(name) is None:
+        return None
+    try:
+        return json.decode(_value(parameters, name, bytes), type=kind)
+    except (MsgspecError, UnicodeDecodeError) as error:
+        raise _wrong(f"${name} is not valid: {error}") from None
+
+
+def _uuid(parameters: Mapping[str, Any]) -> str | None:
+    if parameters.get("blocks") is None:
+        return None
+    text = _value(parameters, "blocks", str)
+    try:
+        return str(UUID(text)) if text else ""
+    except ValueError:
+        raise _wrong("$blocks must be a UUID, or empty") from None
+
+
+def _value(parameters: Mapping[str, Any], name: str, kind: type) -> Any:
+    value = parameters.get(name)
+    if kind is bytes and isinstance(value, bytearray):
+        value = bytes(value)
+    if type(value) is not kind:
+        raise _wrong(f"${name} must be of type {kind.__name__}")
+    return value
+
+
+def _wrong(what: str) -> GraphError:
+    return GraphError(f"{what}. Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR)

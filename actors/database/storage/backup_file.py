@@ -1,0 +1,457 @@
+"""Writes and reads backup files. All formats are containers (``snapshot_file.py``).
+
+Format 1 holds one graph without a name. Releases with one database write it, and a restore sends
+it through the log::
+
+    head     ``BackupHead``
+    stream   the image of the graph
+
+Format 2 holds one database or all of them, as of one log index::
+
+    head     ``DatabasesHead``
+    stream   sections, each of which begins with a number (i64): first -1 and the directory of these
+             databases, then each database's number and its graph as a whole file of format 1
+
+So a client can restore any of the databases without loading a graph.
+
+Format 3 holds no graphs, but lists their blocks, which lie beside it (``backup/packs.py``)::
+
+    head     ``BlocksHead``
+    stream   sections as in format 2, but each database has a ``BlockList``: the graph's digest and
+             UUID, 16 bytes each, and the names of its blocks, the top one last
+
+On the way from a server, sections with the number -2 come between those. They hold the blocks that
+the client lacks (``packed_blocks.py``).
+
+Formats 4 and 5 are formats 2 and 3 with a manifest (``backup_manifest.py``), which has the number
+-3 and follows the directory. They may also hold the graphs of branches and of their bases.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import struct
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field, replace
+from itertools import groupby
+from typing import Any, Final
+from uuid import UUID
+
+from msgspec import structs
+
+from rayft.actors.base import formats
+from rayft.actors.database.databases.directory import FIRST, DatabaseRecord, Directory
+from rayft.actors.database.storage.backup_manifest import Manifest, graph_records
+from rayft.actors.database.storage.packed_blocks import (
+    BlockPacker,
+    PackedBlock,
+    RecordSplitter,
+    split_names,
+)
+from rayft.actors.database.storage.roots import root_version
+from rayft.actors.database.storage.snapshot_file import (
+    FileReader,
+    file_pieces,
+    read_parts,
+    typed_head,
+)
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.digest import DIGEST_BYTES, digest, quick_digest
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+from rayft.graph.storage.store import Root
+
+__all__ = [
+    "BLOCKS",
+    "MAGIC",
+    "BackupHead",
+    "BlockList",
+    "BlocksHead",
+    "Contents",
+    "DatabasesHead",
+    "LogPlace",
+    "check_digest",
+    "graph_files",
+    "in_pieces",
+    "load_backup",
+    "read_backup",
+    "read_backup_head",
+    "read_contents",
+    "read_graph_file",
+    "read_in_order",
+    "read_outline",
+    "take_blocks",
+    "uuid_of",
+    "write_blocks",
+    "write_databases",
+    "write_graph",
+]
+
+MAGIC: Final = b"RFTBACK1"
+ONE_GRAPH, DATABASES, BLOCKS = 1, 2, 3  # the formats
+_WITH_MANIFEST: Final = {DATABASES: 4, BLOCKS: 5}
+
+_NUMBER: Final = struct.Struct("<q")
+_DIRECTORY, _BLOCKS, _MANIFEST = -1, -2, -3
+_BASES: Final = 2**32  # the sections of a base have its branch's number plus this
+_GRAPH: Final = struct.Struct(f"<{DIGEST_BYTES}s16s")
+_SECTION_BYTES: Final = 2**20
+
+
+@dataclass(frozen=True, slots=True)
+class LogPlace:
+    """The position in a cluster's log at which a backup shows its graphs."""
+
+    index: int
+    term: int
+    cluster_id: str
+
+
+@dataclass(frozen=True, slots=True)
+class BackupHead:
+    """The description of a backup: its log position, its counts, and its graph's ``digest``.
+
+    ``cluster_id`` names the cluster in which the graph began; its element ids have the same digits.
+    """
+
+    cluster_id: str
+    index: int
+    term: int
+    digest: str
+    nodes: int
+    relationships: int
+    created: str  # ISO 8601
+    format: int = ONE_GRAPH
+
+    @property
+    def series(self) -> str:
+        """What the backups have in common of which a newer one can replace an older one."""
+        return self.cluster_id
+
+
+@dataclass(frozen=True, slots=True)
+class DatabasesHead(BackupHead):
+    """The description of a backup of named databases, whose counts are their sums.
+
+    If there are several, ``digest`` is that of their directory; each graph has its own in the file.
+    """
+
+    format: int = DATABASES
+    databases: int = 1  # how many
+    only: str = ""  # the database that was chosen; empty if the backup has all of its cluster
+
+    @property
+    def series(self) -> str:
+        return f"{self.only}@{self.cluster_id}" if self.only else self.cluster_id
+
+
+@dataclass(frozen=True, slots=True)
+class BlocksHead(DatabasesHead):
+    """The description of a backup that shares its blocks with the others in its folder."""
+
+    format: int = BLOCKS
+
+
+@dataclass(frozen=True, slots=True)
+class BlockList:
+    """A graph in a file of format 3."""
+
+    digest: str
+    uuid: str
+    joined_names: bytes
+
+    @property
+    def names(self) -> list[bytes]:
+        """The names of the graph's blocks, the top one last."""
+        return split_names(self.joined_names)
+
+
+@dataclass(frozen=True, slots=True)
+class Contents:
+    """What a backup holds. A graph without a name counts as the default database."""
+
+    head: BackupHead
+    directory: Directory
+    sizes: Mapping[int, int]  # of each graph's file of format 1, by the number of its database
+    lists: Mapping[int, BlockList] = field(default_factory=dict)  # in place of such files
+    manifest: Manifest | None = None
+
+
+# --- writing --------------------------------------------------------------------------------------
+
+
+def write_graph(root: Root, place: LogPlace, created: str) -> Iterator[bytes]:
+    """Yield the bytes of a file of format 1. The whole graph is read first, for its digest."""
+    yield from _graph_file(root, place, created, digest(root).hex())
+
+
+def _graph_file(root: Root, place: LogPlace, created: str, hashed: str) -> Iterator[bytes]:
+    counts = root.node_count, root.relationship_count
+    head = BackupHead(_origin(root, place), place.index, place.term, hashed, *counts, created)
+    return file_pieces(MAGIC, asdict(head), write_snapshot(root))
+
+
+def _origin(root: Root, place: LogPlace) -> str:
+    return root.database.replace("-", "") or place.cluster_id
+
+
+def write_databases(
+    directory: Directory,
+    graph_of: Callable[[DatabaseRecord], Root],
+    place: LogPlace,
+    created: str,
+    only: str = "",
+    manifest: Manifest | None = None,
+) -> Iterator[bytes]:
+    """Yield the bytes of a file of format 2 or 4. No two graphs are asked for at a time."""
+    fields = _head_fields(directory, graph_of, place, digest)
+    head = DatabasesHead(**fields, created=created, only=only)
+    records = graph_records(directory, manifest)
+
+    def stream() -> Iterator[bytes]:
+        yield from _outline(directory, manifest)
+        for record in records:
+            root = graph_of(record)
+            hashed = head.digest if len(records) == 1 else digest(root).hex()
+            yield from _numbered(_section_of(record), _graph_file(root, place, created, hashed))
+
+    yield from file_pieces(MAGIC, _stored_head(head, manifest), stream())
+
+
+def write_blocks(
+    directory: Directory,
+    graph_of: Callable[[DatabaseRecord], Root],
+    place: LogPlace,
+    created: str,
+    only: str,
+    known: set[bytes],
+    manifest: Manifest | None = None,
+    log_format: int = formats.NEWEST,
+) -> Iterator[bytes]:
+    """Yield the bytes of a file of format 3 or 5, with the blocks that are not ``known``."""
+    fields = _head_fields(directory, graph_of, place, quick_digest)
+    head = BlocksHead(**fields, created=created, only=only)
+    records = graph_records(directory, manifest)
+
+    def stream() -> Iterator[bytes]:
+        yield from _outline(directory, manifest)
+        packer = BlockPacker(known, root_version(log_format))
+        for record in records:
+            root = graph_of(record)
+            yield from _numbered(_BLOCKS, (block.record for block in packer.pack(root)))
+            hashed = bytes.fromhex(head.digest) if len(records) == 1 else quick_digest(root)
+            graph = _GRAPH.pack(hashed, bytes.fromhex(_origin(root, place)))
+            yield from _numbered(_section_of(record), [graph, *packer.names])
+
+    yield from file_pieces(MAGIC, _stored_head(head, manifest), stream())
+
+
+def _stored_head(head: DatabasesHead, manifest: Manifest | None) -> dict[str, Any]:
+    return asdict(replace(head, format=_WITH_MANIFEST[head.format]) if manifest else head)
+
+
+def _outline(directory: Directory, manifest: Manifest | None) -> Iterator[bytes]:
+    yield from _numbered(_DIRECTORY, [directory.encode().encode()])
+    yield from _numbered(_MANIFEST, [manifest.encode()] if manifest else [])
+
+
+def _section_of(record: DatabaseRecord) -> int:
+    return record.number if record.number >= 0 else _BASES + ~record.number
+
+
+def _graph_number(section: int) -> int:
+    return section if section < _BASES else ~(section - _BASES)
+
+
+def _head_fields(
+    directory: Directory,
+    graph_of: Callable[[DatabaseRecord], Root],
+    place: LogPlace,
+    digest_of: Callable[[Root], bytes],
+) -> dict[str, Any]:
+    """The fields of a ``DatabasesHead`` that its graphs and their place in the log determine."""
+    nodes = relationships = 0
+    for record in directory:
+        root = graph_of(record)
+        nodes, relationships = nodes + root.node_count, relationships + root.relationship_count
+    listed = directory.encode().encode()
+    hashed = digest_of(root) if len(directory) == 1 else hashlib.sha256(listed).digest()
+    counts = {"nodes": nodes, "relationships": relationships, "databases": len(directory)}
+    return {**asdict(place), **counts, "digest": hashed.hex()}
+
+
+def _numbered(number: int, pieces: Iterable[bytes]) -> Iterator[bytes]:
+    return (_NUMBER.pack(number) + piece for piece in in_pieces(pieces, _SECTION_BYTES))
+
+
+def in_pieces(pieces: Iterable[bytes], size: int) -> Iterator[bytes]:
+    """Yield the same bytes in pieces of ``size``; the last may be shorter."""
+    rest = bytearray()
+    for piece in pieces:
+        rest += piece
+        whole = len(rest) - len(rest) % size
+        for start in range(0, whole, size):
+            yield bytes(rest[start : start + size])
+        del rest[:whole]
+    if rest:
+        yield bytes(rest)
+
+
+# --- reading: all of these raise CorruptionError --------------------------------------------------
+
+
+def read_backup_head(reader: FileReader) -> BackupHead:
+    """Read a backup's head, which must have a known format."""
+    found = reader.head().get("format")
+    if found == ONE_GRAPH:
+        return typed_head(reader, BackupHead, ONE_GRAPH)
+    if found in (DATABASES, _WITH_MANIFEST[DATABASES]):
+        return typed_head(reader, DatabasesHead, found)
+    return typed_head(reader, BlocksHead, BLOCKS if found == BLOCKS else _WITH_MANIFEST[BLOCKS])
+
+
+def read_outline(reader: FileReader) -> Contents:
+    """Read only a backup's head, directory and manifest."""
+    return _read_outline(read_backup_head(reader), _sections(reader))
+
+
+def _read_outline(head: BackupHead, sections: Iterator[tuple[int, Iterator[bytes]]]) -> Contents:
+    def take(expected: int) -> bytes:
+        number, pieces = next(sections, (0, iter(())))
+        return b"".join(pieces) if number == expected else b""
+
+    if not isinstance(head, DatabasesHead):
+        return Contents(
+            head, Directory([structs.replace(FIRST, uuid=uuid_of(head.cluster_id))]), {}
+        )
+    try:
+        directory = Directory.decode(take(_DIRECTORY).decode())
+    except ValueError as error:
+        raise CorruptionError("its directory of databases cannot be read") from error
+    manifest = None if head.format in _WITH_MANIFEST else Manifest.decode(take(_MANIFEST))
+    return Contents(head, directory, {}, manifest=manifest)
+
+
+def read_contents(reader: FileReader) -> Contents:
+    """Verify a backup's checksums, and find out what it holds, without loading a graph."""
+    head, sections = read_backup_head(reader), _sections(reader)
+    outline = _read_outline(head, sections)
+    sizes, lists = [], {}
+    for section, pieces in sections if isinstance(head, DatabasesHead) else graph_files(reader):
+        number = _graph_number(section)
+        if isinstance(head, BlocksHead):
+            lists[number] = _block_list(b"".join(pieces))
+        sizes.append((number, sum(map(len, pieces))))
+    records = graph_records(outline.directory, outline.manifest)
+    if not sizes or [number for number, _ in sizes] != [record.number for record in records]:
+        raise CorruptionError("its graphs are not those that its directory lists")
+    return replace(outline, sizes=dict(sizes), lists=lists)
+
+
+def _block_list(data: bytes) -> BlockList:
+    if len(data) <= _GRAPH.size:
+        raise CorruptionError("one of its graphs has no blocks")
+    hashed, origin = _GRAPH.unpack_from(data)
+    return BlockList(hashed.hex(), uuid_of(origin.hex()), data[_GRAPH.size :])
+
+
+def take_blocks(reader: FileReader, take: Callable[[PackedBlock], None]) -> Iterator[bytes]:
+    """Call ``take`` with each block that a server sends, and yield the file without them."""
+
+    def stream() -> Iterator[bytes]:
+        splitter = RecordSplitter()
+        for section in reader.stream():
+            if section.startswith(_NUMBER.pack(_BLOCKS)):
+                for block in splitter.feed(section[_NUMBER.size :]):
+                    take(block)
+            else:
+                yield section
+
+    return file_pieces(MAGIC, reader.head(), stream())
+
+
+def graph_files(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
+    """Yield each database's number, and the bytes of its graph's file of format 1.
+
+    Those bytes can be read only until the next database is asked for.
+    """
+    if isinstance(read_backup_head(reader), DatabasesHead):
+        yield from ((_graph_number(n), pieces) for n, pieces in _sections(reader) if n >= 0)
+    else:
+        yield FIRST.number, file_pieces(MAGIC, reader.head(), reader.stream())
+
+
+def _sections(reader: FileReader) -> Iterator[tuple[int, Iterator[bytes]]]:
+    size = _NUMBER.size
+    for prefix, sections in groupby(reader.stream(), lambda section: section[:size]):
+        yield int.from_bytes(prefix, "little", signed=True), (one[size:] for one in sections)
+
+
+def read_graph_file(
+    pieces: Iterable[bytes], load: Callable[[Iterable[bytes]], Root] = read_snapshot
+) -> Root:
+    """Read a file of format 1 and verify its graph's digest. ``load`` makes a root of an image."""
+    reader = read_in_order(pieces)
+    head = typed_head(reader, BackupHead, ONE_GRAPH)
+    root = load(reader.stream())
+    check_digest(root, head.digest)
+    root.database = uuid_of(head.cluster_id)
+    return root
+
+
+def check_digest(root: Root, hashed: str) -> None:
+    """Read a whole graph, and compare its digest with the one that a backup states."""
+    if digest(root).hex() != hashed:
+        raise CorruptionError(
+            "its graph differs from the one that was backed up (the digests differ)"
+        )
+
+
+def read_in_order(pieces: Iterable[bytes]) -> FileReader:
+    """A reader for a backup that comes in pieces. Its head and its stream can each be read once."""
+    rest, more = bytearray(), iter(pieces)
+
+    def read(offset: int, size: int) -> bytes:
+        while len(rest) < size and (piece := next(more, None)) is not None:
+            rest.extend(piece)
+        found = bytes(rest[:size])
+        del rest[:size]
+        return found
+
+    return FileReader(read, None, MAGIC)
+
+
+def read_backup(
+    reader: FileReader, check: Callable[[], None] = lambda: None
+) -> tuple[BackupHead, Root]:
+    """The only graph in a backup, with its UUID, checked as a whole.
+
+    ``check`` is called after each piece of the file, and may raise.
+    """
+
+    def checked(pieces: Iterable[bytes]) -> Iterator[bytes]:
+        for piece in pieces:
+            yield piece
+            check()
+
+    contents = read_contents(reader)
+    if len(contents.sizes) > 1 or contents.lists:
+        what = "only a list of blocks" if contents.lists else "several databases"
+        raise CorruptionError(f"it holds {what}, and needs `memgraph_ha restore`")
+    (root,) = (read_graph_file(checked(pieces)) for _, pieces in graph_files(reader))
+    return contents.head, root
+
+
+def load_backup(
+    parts: Sequence[bytes | memoryview], check: Callable[[], None] = lambda: None
+) -> Root:
+    """The only graph in a backup file that is given in parts."""
+    read, size = read_parts(parts)
+    return read_backup(FileReader(read, size, MAGIC), check)[1]
+
+
+def uuid_of(cluster_id: str) -> str:
+    """Format a cluster id as a UUID; empty for none."""
+    try:
+        return str(UUID(cluster_id)) if cluster_id else ""
+    except ValueError:
+        raise CorruptionError("it has no valid head: it names no cluster") from None

@@ -1,0 +1,210 @@
+"""Files of blocks: written once, never changed, and mapped into memory.
+
+A *block* is a piece of a graph (``graph/storage/base/blocks.py``). Its name is a hash of its
+bytes, so the name is also its checksum, and equal blocks are stored once. A file holds nothing but
+blocks, each at a multiple of ``ALIGNMENT``. A table (``block_table.py``) says where they are.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TypeAlias
+
+from rayft.actors.database.storage.disk import AppendFile, Disk
+from rayft.graph.storage.base.blocks import block_name
+
+__all__ = [
+    "SYNC_BYTES",
+    "BlockFile",
+    "BlockWriter",
+    "Files",
+    "MappedBlock",
+    "OnBadBlock",
+    "Place",
+    "file_name",
+    "file_number",
+    "padded",
+]
+
+ALIGNMENT = 16
+# A file is synced each time that it has grown by this: the log's own syncs, on the same disk, must
+# not wait for the whole of it.
+SYNC_BYTES = 8 * 2**20
+# Small blocks are written, and read back, in portions of this size. Each system call lets go of the
+# interpreter's lock, and a busy server takes milliseconds to return it.
+_PORTION_BYTES = 128 * 1024
+_SUFFIX = ".blocks"
+
+Place: TypeAlias = tuple[bytes, int, int, int]  # a block's name, file, offset and size
+# Is told of a damaged block: its place, what is wrong, and whether its mapped bytes were in use.
+# It returns a good copy, or raises an error.
+OnBadBlock: TypeAlias = Callable[[Place, str, bool], bytes]
+
+
+def padded(size: int) -> int:
+    """The bytes that a block of ``size`` bytes takes in its file."""
+    return -(-max(size, 1) // ALIGNMENT) * ALIGNMENT
+
+
+def file_name(number: int) -> str:
+    return f"{number:012d}{_SUFFIX}"
+
+
+def file_number(name: str) -> int | None:
+    """The number of the block file with this name; None if it is another kind of file."""
+    digits = name.removesuffix(_SUFFIX)
+    return int(digits) if digits != name and digits.isdecimal() else None
+
+
+class BlockFile:
+    """An open file of blocks. It stays readable after its removal, while anything refers to it.
+
+    ``is_verified`` says that this process has just written the file. Thread-safe.
+    """
+
+    def __init__(
+        self, disk: Disk, path: str, on_bad_block: OnBadBlock, *, is_verified: bool = False
+    ) -> None:
+        self._path = path
+        self._file = disk.map(path)
+        self._on_bad_block = on_bad_block
+        self._is_verified = is_verified
+        self._verified: set[int] = set()  # offsets
+        self._viewed: set[int] = set()  # likewise
+        self.size = len(self._file.view)
+        self.is_left = False  # its blocks are moving to newer files
+
+    def view(self, place: Place) -> memoryview:
+        """The mapped bytes of a block, which is verified at its first use."""
+        _, _, offset, size = place
+        if not self._is_verified and offset not in self._verified:
+            data = self.read(place)
+            if offset not in self._verified:
+                return memoryview(data)  # a good copy from elsewhere
+        self._viewed.add(offset)
+        return self._file.view[offset : offset + size]
+
+    def read(self, place: Place) -> bytes:
+        """Read a block and verify it.
+
+        The bytes come from a system call and not from the mapping. So other threads run while the
+        disk works, and a bad sector is an error instead of SIGBUS.
+        """
+        found, offset = _read_verified(self._file.read, place, self._path), place[2]
+        if isinstance(found, bytes):
+            self._verified.add(offset)
+            return found
+        self._is_verified = False
+        self._verified.discard(offset)
+        return self._on_bad_block(place, found, offset in self._viewed)
+
+    def is_sound(self, place: Place) -> bool:
+        """Whether a block has been found good, or is now. Damage is not reported."""
+        if self._is_verified or place[2] in self._verified:
+            return True
+        if is_good := isinstance(_read_verified(self._file.read, place, self._path), bytes):
+            self._verified.add(place[2])
+        return is_good
+
+
+def _read_verified(read: Callable[[int, int], bytes], place: Place, path: str) -> bytes | str:
+    """The bytes of a block, or a text that says what is wrong with it."""
+    name, _, offset, size = place
+    try:
+        data = read(offset, size)
+    except OSError as error:
+        return f"{path} cannot be read at byte {offset} ({error.strerror})"
+    if block_name(data) != name:
+        return f"the block at byte {offset} of {path} has a wrong checksum"
+    return data
+
+
+Files: TypeAlias = Mapping[int, BlockFile]  # by their numbers
+
+
+class MappedBlock:
+    """A block in its file: what a graph holds as an ``Extent``. It keeps the file open."""
+
+    __slots__ = ("_file", "_place")
+
+    def __init__(self, file: BlockFile | BlockWriter, place: Place) -> None:
+        self._file = file
+        self._place = place
+
+    def read(self) -> memoryview:
+        return self._file.view(self._place)
+
+    @property
+    def moved(self) -> bool:
+        return self._file.is_left
+
+
+class BlockWriter:
+    """Writes one new file of blocks, which is created with its first block."""
+
+    is_left = False
+
+    def __init__(self, disk: Disk, directory: str, number: int, on_bad_block: OnBadBlock) -> None:
+        self.number = number
+        self.size = 0
+        self._disk = disk
+        self._path = f"{directory}/{file_name(number)}"
+        self._on_bad_block = on_bad_block
+        self._file: AppendFile | None = None
+        self._synced = 0
+        self._unwritten = bytearray()
+        self._read_back = 0, b""  # the offset and the bytes of the last portion
+
+    def add(self, name: bytes, data: bytes) -> Place:
+        """Append a block. It is not durable before ``finish``."""
+        if self._file is None:
+            self._file = self._disk.append(self._path)
+        self._unwritten += data.ljust(padded(len(data)), b"\0")
+        offset, self.size = self.size, self.size + padded(len(data))
+        if len(self._unwritten) >= _PORTION_BYTES:
+            self._write()
+            if self.size - self._synced >= SYNC_BYTES:
+                self._file.sync()
+                self._synced = self.size
+        return name, self.number, offset, len(data)
+
+    def _write(self) -> None:
+        if self._file is not None and self._unwritten:
+            self._file.write(bytes(self._unwritten))
+            self._unwritten.clear()
+
+    def view(self, place: Place) -> memoryview:
+        """Read back a block that was added."""
+        found = _read_verified(self._read, place, self._path)
+        if isinstance(found, str):
+            found = self._on_bad_block(place, found, False)
+        return memoryview(found)
+
+    def _read(self, offset: int, size: int) -> bytes:
+        if (at := offset - (self.size - len(self._unwritten))) >= 0:
+            return bytes(self._unwritten[at : at + size])
+        start, data = self._read_back
+        if not start <= offset <= start + len(data) - size:
+            start, data = offset, self._disk.read(self._path, offset, max(size, _PORTION_BYTES))
+            self._read_back = start, data
+        return data[offset - start : offset - start + size]
+
+    def finish(self) -> Files:
+        """Make the file durable, and open it. There is none if no block was added."""
+        if self._file is None:
+            return {}
+        self._write()
+        self._file.sync()
+        self.close()
+        return {
+            self.number: BlockFile(self._disk, self._path, self._on_bad_block, is_verified=True)
+        }
+
+    def close(self) -> None:
+        file, self._file = self._file, None
+        if file is not None:
+            file.close()
+
+    def unlink(self) -> None:
+        """Remove the file's name. What ``finish`` has opened stays readable."""
+        self._disk.remove(self._path)

@@ -1,0 +1,189 @@
+"""The table of a checkpoint's live blocks: where each one is, and how many references it has.
+
+A checkpoint must cost as much as has changed, however many blocks there are. So the table has two
+levels. The *settled* rows are a block of their own, which is searched where it is mapped, and which
+many checkpoints share::
+
+    keys  i64 for each row, ascending: the first bytes of its name
+    rows  a ``ROW`` for each key
+
+The *recent* rows override them, and each manifest repeats those. When the manifests have repeated
+as many rows as are settled, all rows are settled anew. That at most doubles the work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from functools import cached_property
+from typing import Any, NamedTuple, TypeAlias
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.actors.database.storage.block_files import Place, padded
+from rayft.graph.storage.base.blocks import NAME_BYTES, block_name
+from rayft.graph.storage.base.distinct import distinct
+
+__all__ = ["ROW", "BlockTable", "Row", "Settled", "decode_rows", "encode_rows"]
+
+# Rows are not settled before manifests have repeated this many of them.
+REPEATED_ROWS_MIN = 2_048
+
+ROW = np.dtype(
+    [
+        ("name", f"V{NAME_BYTES}"),
+        ("file", "<i8"),
+        ("offset", "<i8"),
+        ("size", "<u4"),
+        ("as_leaf", "<u4"),
+        ("as_directory", "<u4"),
+    ]
+)
+_KEY = np.dtype("<i8")
+_Rows: TypeAlias = npt.NDArray[Any]  # of ``ROW``
+
+
+class Row(NamedTuple):
+    """A block's place, and how often live directories list it.
+
+    There are two counts, because a leaf may happen to have the same bytes as a directory.
+    """
+
+    name: bytes
+    file: int
+    offset: int
+    size: int
+    as_leaf: int = 0
+    as_directory: int = 0
+
+    @property
+    def place(self) -> Place:
+        return self[:4]
+
+    @property
+    def is_live(self) -> bool:
+        return bool(self.as_leaf or self.as_directory)
+
+
+def encode_rows(rows: Iterable[Row]) -> bytes:
+    return np.array(list(rows), ROW).tobytes()
+
+
+def decode_rows(data: bytes) -> dict[bytes, Row]:
+    """The rows by their names. Raises ``ValueError`` if ``data`` does not hold whole rows."""
+    return {row[0]: Row(*row) for row in np.frombuffer(data, ROW).tolist()}
+
+
+class Settled:
+    """The settled rows, which are the bytes ``data`` of the block at ``place``."""
+
+    def __init__(self, place: Place | None = None, data: bytes | memoryview = b"") -> None:
+        self.place = place
+        count = len(data) // (_KEY.itemsize + ROW.itemsize)
+        self._keys = np.frombuffer(data, _KEY, count)
+        self.rows: _Rows = np.frombuffer(data, ROW, count, self._keys.nbytes)
+
+    @staticmethod
+    def encode(rows: _Rows) -> bytes:
+        keys = np.frombuffer(rows["name"].tobytes(), _KEY)[:: NAME_BYTES // _KEY.itemsize]
+        order = np.argsort(keys, kind="stable")
+        return keys[order].tobytes() + rows[order].tobytes()
+
+    @cached_property
+    def files(self) -> set[int]:
+        """The numbers of the files that the rows name."""
+        return set(distinct(self.rows["file"]).tolist())
+
+    def index(self, name: bytes) -> int | None:
+        """The position of a block's row, if it has one."""
+        keys, key = self._keys, int.from_bytes(name[: _KEY.itemsize], "little", signed=True)
+        at = int(keys.searchsorted(key))
+        while at < len(keys) and keys.item(at) == key:
+            if self.rows.item(at)[0] == name:
+                return at
+            at += 1
+        return None
+
+    def get(self, name: bytes) -> Row | None:
+        at = self.index(name)
+        return None if at is None else Row(*self.rows.item(at))
+
+
+class BlockTable:
+    """Both levels of the table. It does not change once its checkpoint is written.
+
+    Args:
+        recent: a row that is not live hides the settled one.
+        used: the live bytes of each file that has any, with padding and the settled rows.
+        size: the bytes of all live blocks.
+    """
+
+    def __init__(
+        self,
+        settled: Settled | None = None,
+        recent: Mapping[bytes, Row] | None = None,
+        used: Mapping[int, int] | None = None,
+        size: int = 0,
+    ) -> None:
+        self.settled = settled or Settled()
+        self.recent = dict(recent or {})
+        self.used = dict(used or {})
+        self.size = size
+        self._repeated = 0  # recent rows in all manifests since rows were last settled
+
+    def copy(self) -> BlockTable:
+        table = BlockTable(self.settled, self.recent, self.used, self.size)
+        table._repeated = self._repeated
+        return table
+
+    def get(self, name: bytes) -> Row | None:
+        """The row of a live block."""
+        row = self.recent.get(name) or self.settled.get(name)
+        return row if row is not None and row.is_live else None
+
+    def set(self, row: Row) -> None:
+        """Add or replace a block's row, or remove it if it is not live."""
+        settled = self.settled.get(row.name)
+        before = self.recent.pop(row.name, settled)
+        if row != settled and (row.is_live or settled is not None):
+            self.recent[row.name] = row
+        for counted, sign in ((before, -1), (row, 1)):
+            if counted is not None and counted.is_live:
+                self._use(counted.place, sign)
+                self.size += sign * counted.size
+
+    def _use(self, place: Place, sign: int) -> None:
+        _, file, _, size = place
+        self.used[file] = self.used.get(file, 0) + sign * padded(size)
+        if not self.used[file]:
+            del self.used[file]
+
+    def rows(self, file: int | None = None) -> _Rows:
+        """The live rows in the order of files and offsets; only those of ``file`` if given."""
+        rows = self._unordered(file)
+        ordered: _Rows = rows[np.lexsort((rows["offset"], rows["file"]))]
+        return ordered
+
+    def _unordered(self, file: int | None) -> _Rows:
+        recent = [row for row in self.recent.values() if row.is_live and file in (None, row.file)]
+        settled = self.settled.rows
+        if file is not None and file not in self.settled.files:
+            return np.array(recent, ROW)
+        is_kept = np.ones(len(settled), bool) if file is None else settled["file"] == file
+        is_kept[[at for at in map(self.settled.index, self.recent) if at is not None]] = False
+        return np.concatenate([settled[is_kept], np.array(recent, ROW)])
+
+    def finish(self, add: Callable[[bytes, bytes], Place], *, must_settle: bool = False) -> None:
+        """End the changes for a checkpoint, and settle the rows if that is due.
+
+        ``add`` stores a block, given its name and bytes.
+        """
+        self._repeated += len(self.recent)
+        if not must_settle and self._repeated < max(len(self.settled.rows), REPEATED_ROWS_MIN):
+            return
+        data = Settled.encode(self._unordered(None))
+        if self.settled.place is not None:
+            self._use(self.settled.place, -1)
+        place = add(block_name(data), data)
+        self._use(place, 1)
+        self.settled, self.recent, self._repeated = Settled(place, data), {}, 0

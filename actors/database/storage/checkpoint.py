@@ -1,0 +1,180 @@
+"""A checkpoint: the graphs of all databases at one log index, as blocks in mapped files.
+
+The blocks are one tree (``catalog.py``), and a table says where each one is (``block_table.py``).
+The *manifest* leads to both. It is the stream of a snapshot file (``snapshots.py``)::
+
+    top      the name of the tree's top block
+    settled  the place of the table's settled rows; in file 0 if there are none
+    size     u64: the bytes of all live blocks
+    files    u32, and for each file three i64: its number, its length, and its live bytes
+    recent   the table's recent rows
+
+So the files can be merged, cleaned and sent without opening any graph.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import TypeAlias
+
+from rayft.actors.database.storage.block_files import Files, MappedBlock, Place
+from rayft.actors.database.storage.block_table import (
+    BlockTable,
+    Row,
+    Settled,
+    decode_rows,
+    encode_rows,
+)
+from rayft.actors.database.storage.catalog import Catalog
+from rayft.actors.database.storage.roots import StoredRoots
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import NAME_BYTES, Shared
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import VERSION, Lender, open_root, version_of
+from rayft.graph.storage.writes.index_upkeep import Saved
+
+__all__ = ["Checkpoint", "Manifest", "SavedOf", "StoredGraph", "StoredGraphs"]
+
+# Gives the function that finds the saved HNSW indexes of the database with a number.
+SavedOf: TypeAlias = Callable[[int], Saved]
+
+_HEAD = struct.Struct(f"<{NAME_BYTES}s{NAME_BYTES}sqqIQI")
+_FILE = struct.Struct("<qqq")
+_NOWHERE: Place = b"", 0, 0, 0
+
+
+@dataclass(frozen=True, slots=True)
+class Manifest:
+    """What leads to a checkpoint's blocks. The module describes the fields."""
+
+    top: bytes = b""
+    settled: Place | None = None
+    size: int = 0
+    lengths: Mapping[int, int] = field(default_factory=dict)  # by the number of the file
+    used: Mapping[int, int] = field(default_factory=dict)  # likewise
+    recent: Mapping[bytes, Row] = field(default_factory=dict)
+
+    @staticmethod
+    def of(top: bytes, table: BlockTable, files: Files) -> Manifest:
+        lengths = {number: files[number].size for number in table.used}
+        return Manifest(top, table.settled.place, table.size, lengths, table.used, table.recent)
+
+    @staticmethod
+    def decode(data: bytes) -> Manifest:
+        """Raises ``CorruptionError`` if the bytes are not a manifest."""
+        try:
+            top, name, file, offset, length, size, count = _HEAD.unpack_from(data)
+            end = _HEAD.size + count * _FILE.size
+            files = [_FILE.unpack_from(data, at) for at in range(_HEAD.size, end, _FILE.size)]
+            recent = decode_rows(data[end:])
+        except (struct.error, ValueError) as error:
+            raise CorruptionError("its list of blocks ends too early") from error
+        settled = (name, file, offset, length) if file else None
+        lengths = {number: file_bytes for number, file_bytes, _ in files}
+        named = {row.file for row in recent.values() if row.is_live} | {file}
+        if not named <= {0, *lengths}:
+            raise CorruptionError("its list of blocks does not add up")
+        used = {number: used_bytes for number, _, used_bytes in files}
+        return Manifest(top, settled, size, lengths, used, recent)
+
+    def encode(self) -> bytes:
+        head = _HEAD.pack(self.top, *(self.settled or _NOWHERE), self.size, len(self.lengths))
+        files = (_FILE.pack(n, length, self.used[n]) for n, length in self.lengths.items())
+        return b"".join((head, *files, encode_rows(self.recent.values())))
+
+    def table(self, settled: Settled) -> BlockTable:
+        return BlockTable(settled, self.recent, self.used, self.size)
+
+
+class Checkpoint:
+    """A manifest with its open files. It is a graph's ``Source`` of blocks, for any thread."""
+
+    def __init__(self, manifest: Manifest, files: Files, shared: Shared | None = None) -> None:
+        self.manifest = manifest
+        # With this, the forks of one graph share their equal parts in memory, too.
+        self.shared = Shared() if shared is None else shared
+        self.files = {number: files[number] for number in manifest.lengths}
+
+    @classmethod
+    def empty(cls) -> Checkpoint:
+        return cls(Manifest(), {})
+
+    @cached_property
+    def table(self) -> BlockTable:
+        return self.manifest.table(self.map_settled())
+
+    def map_settled(self) -> Settled:
+        """The settled rows of the table, as they lie in their file."""
+        place = self.manifest.settled
+        return Settled() if place is None else Settled(place, self.files[place[1]].view(place))
+
+    @cached_property
+    def catalog(self) -> Catalog:
+        return Catalog.read(self.manifest.top, self) if self.manifest.top else Catalog()
+
+    @property
+    def size(self) -> int:
+        """The bytes of all live blocks."""
+        return self.manifest.size
+
+    def find(self, name: bytes) -> MappedBlock | None:
+        row = self.table.get(name)
+        return None if row is None else MappedBlock(self.files[row.file], row.place)
+
+    def read(self, name: bytes) -> bytes | None:
+        """Read a block from the disk, and verify it. Returns None if there is no such block."""
+        row = self.table.get(name)
+        return None if row is None else self.read_at(row.place)
+
+    def read_at(self, place: Place) -> bytes:
+        return self.files[place[1]].read(place)
+
+
+class StoredGraph:
+    """A graph in a checkpoint's files (``roots.StoredRoot``), known by the name of its top block.
+
+    A later checkpoint that is given the graph takes it over, so that it keeps no old files open.
+    """
+
+    __slots__ = ("_number", "_saved", "checkpoint", "top")
+
+    def __init__(
+        self, checkpoint: Checkpoint, top: bytes, number: int, saved: SavedOf | None
+    ) -> None:
+        self.checkpoint = checkpoint
+        self.top = top
+        self._number = number
+        self._saved = saved
+
+    def open(self, lend: Lender | None = None) -> Root:
+        checkpoint = self.checkpoint
+        saved = self._saved(self._number) if self._saved else None
+        return open_root(self.top, checkpoint, saved, checkpoint.shared, lend)
+
+    def is_outdated(self) -> bool:
+        """Whether the graph is stored in an earlier version. Raises ``CorruptionError``."""
+        return version_of(self.top, self.checkpoint) < VERSION
+
+
+class StoredGraphs(StoredRoots):
+    """All graphs of a checkpoint by their numbers. ``saved`` finds their saved HNSW indexes."""
+
+    def __init__(self, checkpoint: Checkpoint, saved: SavedOf | None = None) -> None:
+        self.checkpoint = checkpoint
+        self._catalog = checkpoint.catalog
+        self._saved = saved
+
+    def __getitem__(self, number: int) -> StoredGraph:
+        top = self._catalog.top_of(number)
+        if top is None:
+            raise KeyError(number)
+        return StoredGraph(self.checkpoint, top, number, self._saved)
+
+    def __iter__(self) -> Iterator[int]:
+        return self._catalog.numbers()
+
+    def __len__(self) -> int:
+        return sum(len(page.tops) for page in self._catalog.graph_pages.values())

@@ -1,0 +1,191 @@
+"""A checkpoint on its way to another server, which takes only the blocks that it lacks.
+
+A checkpoint travels like a snapshot file, as one run of bytes that is fetched by offsets::
+
+    "RFTSEND1" | bytes of the manifest's file u64 | that file | the settled rows | the blocks
+
+The blocks come in the order of the sender's files. So once the receiver has the manifest and the
+settled rows, it knows the offset of each block. It skips the blocks that its own newest checkpoint
+has, and verifies the others as they arrive. The newest blocks come last, so a server that is a
+little behind skips once. It does not skip the blocks of its own files that are due to be merged,
+because a witness writes no checkpoints that could merge them.
+
+A block of which the sender has found no good copy travels as a *placeholder*, so that the other
+databases still reach a new server. A receiver that may hold the last good copy refuses that, and a
+checkpoint with a suspended database as well.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections import Counter, deque
+from collections.abc import Container
+from dataclasses import dataclass
+
+import numpy as np
+
+from rayft.actors.database.storage.block_directory import BlockDirectory
+from rayft.actors.database.storage.block_files import BlockWriter, Place, padded
+from rayft.actors.database.storage.block_table import BlockTable, Row, Settled
+from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.database.storage.damage import placeholder
+from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import block_name
+
+__all__ = ["MAGIC", "PREFIX", "BlockReceiver", "Outgoing", "sent_bytes"]
+
+MAGIC = b"RFTSEND1"
+PREFIX = struct.Struct("<8sQ")
+
+
+def sent_bytes(file_bytes: int, manifest: Manifest) -> int:
+    """The length of the transfer of a checkpoint whose manifest's file has ``file_bytes``."""
+    settled = 0 if manifest.settled is None else manifest.settled[3]
+    return PREFIX.size + file_bytes + settled + manifest.size
+
+
+class Outgoing:
+    """The bytes that a checkpoint is sent as. No block leaves unless it was verified."""
+
+    def __init__(self, manifest_file: bytes, checkpoint: Checkpoint) -> None:
+        place = checkpoint.manifest.settled
+        settled = b"" if place is None else checkpoint.read_at(place)
+        self._head = PREFIX.pack(MAGIC, len(manifest_file)) + manifest_file + settled
+        self._checkpoint = checkpoint
+        self._rows = checkpoint.table.rows()
+        self._ends = len(self._head) + np.cumsum(self._rows["size"], dtype=np.int64)
+        self.size = sent_bytes(len(manifest_file), checkpoint.manifest)
+        self._last = -1, b""  # the row and the bytes of the block in which the last read ended
+
+    def read(self, offset: int, size: int, lost: Container[bytes] = ()) -> bytes:
+        end = min(offset + size, self.size)
+        parts = [self._head[offset:end]]
+        offset += len(parts[0])
+        while offset < end:
+            row = int(np.searchsorted(self._ends, offset, side="right"))
+            if self._last[0] != row:
+                name, _, _, length = place = self._rows.item(row)[:4]
+                read = self._checkpoint.read_at
+                self._last = row, placeholder(name, length) if name in lost else read(place)
+            block = self._last[1]
+            start = offset - (int(self._ends[row]) - len(block))
+            parts.append(block[start : start + end - offset])
+            offset += len(parts[-1])
+        return b"".join(parts)
+
+
+@dataclass(frozen=True, slots=True)
+class _Lacking:
+    """A block that the receiver lacks: the sender's row, and its span in the transfer."""
+
+    row: Row
+    start: int
+    end: int
+
+
+def _kept_places(rows: list[Row], base: Checkpoint, blocks: BlockDirectory) -> dict[bytes, Place]:
+    """The places in ``base`` of those blocks of ``rows`` that are to stay in their files."""
+    kept = {own.name: own.place for row in rows if (own := base.table.get(row.name)) is not None}
+    used = Counter[int]()
+    for _, file, _, size in kept.values():
+        used[file] += padded(size)
+
+    def places_in(file: int) -> list[Place]:
+        return [place for place in kept.values() if place[1] == file]
+
+    lacking = sum(row.size for row in rows if row.name not in kept)
+    sizes = {number: file.size for number, file in base.files.items()}
+    if blocks.frees_space:
+        emptied = files_to_empty(used, blocks.to_empty, blocks.room_bytes() - lacking)
+        return {name: place for name, place in kept.items() if place[1] not in emptied}
+    for name, _, _, _ in blocks_to_move(used, sizes, places_in, lacking):
+        del kept[name]
+    return kept
+
+
+class BlockReceiver:
+    """Writes the blocks of ``manifest`` that ``base`` lacks. Its file ends at ``offset``."""
+
+    def __init__(
+        self,
+        manifest: Manifest,
+        offset: int,
+        base: Checkpoint,
+        file: BlockWriter,
+        blocks: BlockDirectory,
+    ) -> None:
+        self._blocks = blocks
+        self._manifest = manifest
+        self._base = base
+        self._file = file
+        self._table = BlockTable()  # with the places on this disk
+        self._lacking: deque[_Lacking] = deque()
+        self._block = bytearray()  # what has come of the first of them
+        self._end = offset
+        self._has_rows = False
+        if manifest.settled is None:
+            self._list_blocks(Settled())
+        else:
+            self._expect(Row(*manifest.settled))
+
+    def _expect(self, row: Row) -> None:
+        self._lacking.append(_Lacking(row, self._end, self._end + row.size))
+        self._end += row.size
+
+    def _list_blocks(self, settled: Settled) -> None:
+        rows = [Row(*row) for row in self._manifest.table(settled).rows().tolist()]
+        kept, self._has_rows = _kept_places(rows, self._base, self._blocks), True
+        for row in rows:
+            if (place := kept.get(row.name)) is None:
+                self._expect(row)
+            else:
+                self._enter(row, place)
+                self._end += row.size
+
+    def _enter(self, row: Row, place: Place) -> None:
+        self._table.set(Row(*place, row.as_leaf, row.as_directory))
+
+    @property
+    def wanted(self) -> int:
+        """The offset of the next byte that is needed."""
+        return self._lacking[0].start + len(self._block) if self._lacking else self._end
+
+    def take(self, offset: int, data: bytes) -> None:
+        """Take what is needed of a chunk. Raises ``CorruptionError`` for a damaged block."""
+        while self._lacking and offset <= self.wanted <= offset + len(data):
+            lacking = self._lacking[0]
+            self._block += data[self.wanted - offset : lacking.end - offset]
+            if self.wanted < lacking.end:
+                return
+            block, row = bytes(self._block), lacking.row
+            if block_name(block) != row.name and not self._accepts_loss(row, block):
+                raise CorruptionError(f"the block at byte {lacking.start} has a wrong checksum")
+            self._lacking.popleft()
+            self._block.clear()
+            if self._has_rows:
+                self._enter(row, self._file.add(row.name, block))
+            else:
+                self._list_blocks(Settled(row.place, block))
+
+    def _accepts_loss(self, row: Row, block: bytes) -> bool:
+        """Whether a block is a placeholder that may be stored. It is then noted as damaged."""
+        damage = self._blocks.damage
+        if block != placeholder(row.name, row.size) or damage.may_have_last_copy():
+            return False
+        damage.missing[row.name] = "the server that sent it had no good copy"
+        return True
+
+    def finish(self) -> Manifest:
+        """Make the blocks durable, and return the manifest for this disk.
+
+        Raises ``CorruptionError`` if some blocks have not come.
+        """
+        if self._lacking:
+            raise CorruptionError("it ends too early")
+        self._table.finish(self._file.add)
+        files = {**self._base.files, **self._file.finish()}
+        manifest, damage = Manifest.of(self._manifest.top, self._table, files), self._blocks.damage
+        if damage.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
+            raise CorruptionError("it lacks a database of which this server may have a good copy")
+        return manifest

@@ -1,0 +1,280 @@
+"""Writes the blocks of a checkpoint: those that the one before lacks, and those that are merged.
+
+The live blocks are found by counting references, which visits only the directories that are new or
+no longer used. So an unchanged graph costs nothing, and neither do the blocks that graphs share.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from math import inf
+from typing import Any
+
+from rayft.actors.base import limits
+from rayft.actors.base.errors import NoDiskRoom
+from rayft.actors.database.storage.block_directory import BlockDirectory
+from rayft.actors.database.storage.block_files import SYNC_BYTES, BlockWriter, MappedBlock, Place
+from rayft.actors.database.storage.block_table import Row
+from rayft.actors.database.storage.catalog import Catalog
+from rayft.actors.database.storage.checkpoint import (
+    Checkpoint,
+    Manifest,
+    SavedOf,
+    StoredGraph,
+    StoredGraphs,
+)
+from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
+from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
+from rayft.actors.database.storage.uploaded_blocks import UploadedBlocks
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import Directory, MendingSink, Steps
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import write_root
+
+__all__ = ["CheckpointWriter", "Written"]
+
+
+@dataclass(frozen=True, slots=True)
+class Written:
+    """A new checkpoint, and what was done for it."""
+
+    checkpoint: Checkpoint
+    graphs: StoredGraphs
+    new_bytes: int
+    moved_bytes: int
+    oldest_merged: float  # the lowest number of a file from which blocks have moved
+
+    def sizes(self) -> dict[str, int]:
+        """The figures for the server's log."""
+        return {
+            "new_bytes": self.new_bytes,
+            "moved_bytes": self.moved_bytes,
+            "all_bytes": self.checkpoint.size,
+            "files": len(self.checkpoint.files),
+        }
+
+
+class CheckpointWriter(MendingSink):
+    """Writes the checkpoint that follows ``base``. It is the graphs' ``Sink``.
+
+    ``rest`` is called after each piece of work, and may sleep.
+    """
+
+    def __init__(
+        self,
+        base: Checkpoint,
+        file: BlockWriter,
+        blocks: BlockDirectory,
+        rest: Callable[[], None],
+        root_version: int,
+    ) -> None:
+        self._root_version = root_version
+        self._base = base
+        self._file = file
+        self._blocks = blocks
+        self._rest = rest
+        self._table = base.table.copy()
+        self._added: dict[bytes, Place] = {}
+        self._copied: set[bytes] = set()  # directories of other checkpoints
+        self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
+        self.taken_over: list[StoredGraph] = []  # that were given, and have the same top here
+        self.mended: dict[bytes, bytes] = {}  # good copies of damaged blocks, which are written
+
+    def keep(self, name: bytes) -> bool:
+        return name in self._added or self._base.table.get(name) is not None
+
+    def put(self, name: bytes, data: bytes) -> None:
+        if not self.keep(name):
+            self._added[name] = self._add(name, data)
+
+    def offer(self, name: bytes, data: bytes) -> None:
+        self._blocks.offer(name, lambda: data)
+
+    def _add(self, name: bytes, data: bytes) -> Place:
+        if self._file.size + len(data) - self._looked_at >= SYNC_BYTES:
+            self._looked_at = self._file.size
+            if self._blocks.room_bytes() < len(data):
+                raise NoDiskRoom(self._file.size + len(data))
+        return self._file.add(name, data)
+
+    def find(self, name: bytes) -> MappedBlock | None:
+        place = self._added.get(name)
+        return self._base.find(name) if place is None else MappedBlock(self._file, place)
+
+    def write(
+        self, roots: Roots, databases: Sequence[Mapping[Any, Any]], saved: SavedOf | None
+    ) -> Written:
+        """Write the graphs and the directory of databases durably, but not the manifest.
+
+        Raises ``NoDiskRoom`` before the disk is full.
+        """
+        base, table = self._base, self._table
+        catalog, tops = base.catalog, dict[int, bytes | None]()
+        if self._blocks.damage.missing:  # a damaged page of the catalog is written anew from memory
+            catalog, tops = Catalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
+        for number, root in self._changes(roots).items():
+            try:
+                tops[number] = None if root is None else self._top_of(root)
+            except DamageError as error:
+                error.graph = number
+                raise
+        catalog = catalog.changed(tops, databases, self)
+        if not self._count(catalog.top, base.manifest.top):
+            with suppress(CorruptionError):  # a live directory is damaged, too
+                self._count_anew(catalog.top)
+        mended = self._write_copies()
+        new_bytes = self._file.size
+        moved = mended + self._merge()
+        moved_bytes = self._file.size - new_bytes
+        table.finish(self._add, must_settle=table.settled.place in moved)
+        files = {**base.files, **self._file.finish()}
+        checkpoint = Checkpoint(Manifest.of(catalog.top, table, files), files, base.shared)
+        if table.settled is not base.table.settled:
+            table.settled = checkpoint.map_settled()  # in place of the copy in memory
+        checkpoint.table, checkpoint.catalog = table, catalog
+        oldest = min((file for _, file, _, _ in moved), default=inf)
+        return Written(checkpoint, StoredGraphs(checkpoint, saved), new_bytes, moved_bytes, oldest)
+
+    def _changes(self, roots: Roots) -> Changes:
+        """The graphs that may differ from those of the base."""
+        if isinstance(roots, ChangedRoots):
+            stored = roots.stored
+            if isinstance(stored, StoredGraphs) and stored.checkpoint is self._base:
+                return roots.changes
+        return {**dict.fromkeys(self._base.catalog.numbers()), **roots}
+
+    def _top_of(self, root: Root | StoredRoot) -> bytes:
+        """Write the blocks of a graph that the base lacks, and return the name of its top."""
+        if isinstance(root, UploadedBlocks):
+            return self._finish(root.write(self))
+        if not isinstance(root, StoredGraph):
+            return self._write_graph(opened(root))
+        self._copy_tree(root.top, root.checkpoint)
+        self.taken_over.append(root)
+        return root.top
+
+    def _copy_tree(self, top: bytes, source: Checkpoint) -> None:
+        """Copy the blocks that the base lacks from another checkpoint, without opening a graph."""
+        row = self._base.table.get(top)
+        if (row is not None and row.as_directory) or top in self._copied:
+            return
+        listed = Directory(source, top)
+        for name in listed.directories:
+            self._copy_tree(name, source)
+        for name in (*listed.leaves, top):
+            listed.block(name).keep(self)
+            self._rest()
+        self._copied.add(top)
+
+    def _write_graph(self, root: Root) -> bytes:
+        return self._finish(write_root(root, self, self._root_version))
+
+    def _finish(self, steps: Steps[bytes]) -> bytes:
+        try:
+            while True:
+                next(steps)
+                self._rest()
+        except StopIteration as end:
+            top: bytes = end.value
+            return top
+
+    def _count(self, top: bytes, old_top: bytes) -> bool:
+        """Count the references of the tree below ``top``, in place of those below ``old_top``.
+
+        The trees are visited level by level, so that what both list cancels out. Returns False if
+        a directory that is no longer used is damaged, so that its blocks still count.
+        """
+        is_exact = True
+        directories, leaves = Counter([top]), Counter[bytes]()
+        directories.subtract([old_top] if old_top else [])
+        while directories:
+            level, directories = directories, Counter()
+            for name, change in level.items():
+                if not change:
+                    continue
+                row = self._row(name)
+                self._table.set(row._replace(as_directory=row.as_directory + change))
+                if not row.as_directory:
+                    listed = Directory(self, name)
+                    directories.update(listed.directories)
+                    leaves.update(listed.leaves)
+                elif not row.as_directory + change:
+                    try:
+                        listed = Directory(self, name)
+                        directories.subtract(listed.directories)
+                        leaves.subtract(listed.leaves)
+                    except CorruptionError:
+                        is_exact = False
+                self._rest()
+        for name, change in leaves.items():
+            if change:
+                row = self._row(name)
+                self._table.set(row._replace(as_leaf=row.as_leaf + change))
+        return is_exact
+
+    def _count_anew(self, top: bytes) -> None:
+        """Count all references, which reads every directory."""
+        directories, leaves, waiting = Counter([top]), Counter[bytes](), [top]
+        while waiting:
+            listed = Directory(self, waiting.pop())
+            waiting += dict.fromkeys(name for name in listed.directories if name not in directories)
+            directories.update(listed.directories)
+            leaves.update(listed.leaves)
+            self._rest()
+        for name, file, offset, size, *counts in self._table.rows().tolist():
+            if counts != [leaves[name], directories[name]]:
+                self._table.set(Row(name, file, offset, size, leaves[name], directories[name]))
+
+    def _write_copies(self) -> list[Place]:
+        """Write the good copies of damaged blocks, and return the damaged places."""
+        self.mended = self._blocks.damage.copies.copy()
+        rows = filter(None, map(self._table.get, self.mended))
+        damaged = [row for row in rows if row.file in self._base.files]
+        for row in damaged:
+            self._base.files[row.file].is_left = True
+            _, file, offset, _ = self._add(row.name, self.mended[row.name])
+            self._table.set(row._replace(file=file, offset=offset))
+        return [row.place for row in damaged]
+
+    def _row(self, name: bytes) -> Row:
+        """The row of a block as it is counted so far, which need not be live."""
+        if (row := self._table.get(name)) is not None:
+            return row
+        if (place := self._added.get(name)) is not None:
+            return Row(*place)
+        if (row := self._base.table.get(name)) is not None:
+            return Row(*row.place)
+        raise CorruptionError(f"block {name.hex()} of the stored graph is missing")
+
+    def _merge(self) -> list[Place]:
+        """Move blocks out of old files, and return their old places.
+
+        The place of the settled rows may be among them. Those must then be settled anew.
+        """
+        table, files, settled = self._table, self._base.files, self._table.settled.place
+
+        def places_in(file: int) -> list[Place]:
+            places = [row[:4] for row in table.rows(file).tolist()]
+            return [*places, settled] if settled is not None and settled[1] == file else places
+
+        used = {number: size for number, size in table.used.items() if number in files}
+        sizes = {number: file.size for number, file in files.items()}
+        room = self._blocks.room_bytes()
+        if self._blocks.frees_space:
+            emptied = files_to_empty(used, self._blocks.to_empty, room)
+            moved = [place for file in emptied for place in places_in(file)]
+        else:
+            room -= limits.DISK_FREE_BYTES_MIN // 2
+            moved = blocks_to_move(used, sizes, places_in, self._file.size, room)
+        for place in moved:
+            files[place[1]].is_left = True
+            if place != settled:
+                with suppress(CorruptionError):  # it is reported, and stays where it is
+                    name, file, offset, _ = self._file.add(place[0], self._base.read_at(place))
+                    table.set(self._row(name)._replace(file=file, offset=offset))
+                self._rest()
+        return moved

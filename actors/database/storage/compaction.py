@@ -1,0 +1,208 @@
+"""When a snapshot is due, and which entries stay in the log behind it.
+
+A snapshot is due after ``threshold`` entries, or after as many bytes of them as the last snapshot
+has (within ``limits.LOG_REPLAYED_BYTES`` and ``LOG_BYTES_MAX``), whichever comes first. Servers
+that started together do not take theirs together: the first one comes earlier by a part of the
+threshold that depends on the server, so that a majority is undisturbed while one server writes.
+
+A checkpoint writes only what has changed, so it is due sooner: when the log behind the last one
+would take ``REPLAY_SECONDS`` to apply. The estimate is the processor time that its writes took at
+first: on a busy server they also wait for other threads, and at a start they do not. Where
+checkpoints take long, they come more rarely, so that they cost a tenth of that time at most. When
+writes have ended, or the server is to stop, one is due for far less.
+
+A few heavy entries take that time, too, and on the leader most of it is spent in finding what to
+write, which a replay need not do. So after its first checkpoint, a *burst* gets the next one only
+after ``BURST_ENTRIES`` entries, or ``BURST_SECONDS`` of them.
+
+A witness copies its snapshots from the leader. So that this takes no more of the network than the
+log does, it also waits until the log is as large as the last snapshot, within
+``limits.WITNESS_LOG_BYTES_MAX``.
+
+Behind a snapshot a part of the log is kept, so that a follower that is a little behind gets the
+entries that it lacks and not the whole graph: a tenth of the threshold, at most
+``limits.LOG_KEPT_BYTES_MAX``. While a snapshot is being sent to a follower, the entries behind
+*that* one are kept as well, at most ``limits.LOG_BYTES_MAX``: it will need them next, and without
+them it would be sent one snapshot after another for ever.
+
+What an archive of the log does not have yet is kept as well, at most
+``limits.LOG_UNARCHIVED_BYTES_MAX``. If that is exceeded, it is dropped, and nothing more is kept
+for the archive until it has gone on.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Sequence
+
+from rayft.actors.base import limits
+from rayft.actors.raft.log import ENTRY_OVERHEAD_BYTES
+from rayft.actors.raft.messages import Entry
+
+__all__ = ["IDLE_SECONDS", "Compaction"]
+
+# The log is kept for followers that lag by this part of the threshold.
+KEPT_PART = 10
+# How far apart in their first snapshots servers are, in parts of the threshold, and how many ways.
+PHASES = 4
+PHASE_PARTS = 8
+# A checkpoint is due after so many seconds of writes, or so many times the last one's cost.
+REPLAY_SECONDS, REPLAY_SECONDS_MAX = 2.0, 30.0
+COST_TIMES = 10
+BURST_ENTRIES, BURST_SECONDS = 100, 15.0
+# When no entry has come for ``IDLE_SECONDS``, a checkpoint is due for this much time or log.
+IDLE_SECONDS = 2.0
+LEFT_SECONDS, LEFT_BYTES = 0.25, 2**20
+
+
+class Compaction:
+    """Decides when to take a snapshot, and what to keep of the log. One thread owns it.
+
+    Args:
+        threshold: entries between two snapshots; negative: never.
+        snapshot_index: last entry of the newest snapshot.
+        server_id: tells servers apart.
+        snapshot_bytes: size of the newest snapshot.
+        copies: whether snapshots come from another server.
+    """
+
+    def __init__(
+        self,
+        threshold: int,
+        snapshot_index: int,
+        server_id: int = 0,
+        snapshot_bytes: int = 0,
+        *,
+        copies: bool = False,
+    ) -> None:
+        self._copies = copies
+        self._threshold = threshold
+        self._snapshot_index = snapshot_index
+        self._index = snapshot_index  # last entry seen
+        self._due = threshold - threshold * (server_id % PHASES) // PHASE_PARTS
+        self._bytes = 0  # since the last snapshot was begun
+        self._snapshot_bytes = snapshot_bytes
+        # Entries that may still be in the log, in runs: last index, bytes.
+        self._runs: deque[tuple[int, int]] = deque()
+        # What the server's memory allows the log since a snapshot, and the log kept behind one.
+        self.bytes_max = self.kept_bytes_max = limits.LOG_BYTES_MAX
+        self.incremental = False  # whether snapshots are this server's own checkpoints
+        self.work_seconds = 0.0  # processor time of the writes since the last snapshot began
+        self.is_in_burst = False  # writes have not paused since their time made a checkpoint due
+        self.cost_seconds = 0.0  # that the last checkpoint took, without its pauses
+        self.unarchived = 0  # what followed this index was dropped before it was archived
+
+    @property
+    def is_enabled(self) -> bool:
+        return self._threshold >= 0
+
+    def applied(self, entries: Sequence[Entry]) -> None:
+        """Count entries that were applied towards the next snapshot."""
+        if self._threshold < 0 or not entries:
+            return
+        size = sum(len(entry.data) for entry in entries)
+        self._index = entries[-1].index
+        self._bytes += size
+        self._runs.append((self._index, size))
+
+    @property
+    def due(self) -> bool:
+        """Whether a snapshot should be taken now."""
+        if self._threshold < 0:
+            return False
+        entries = self._index - self._snapshot_index
+        if self._copies:
+            size = self._bytes + entries * ENTRY_OVERHEAD_BYTES
+            is_long = entries >= self._due or size >= limits.LOG_REPLAYED_BYTES
+            return is_long and size >= min(self._snapshot_bytes, limits.WITNESS_LOG_BYTES_MAX)
+        wanted = max(limits.LOG_REPLAYED_BYTES, self._snapshot_bytes)
+        if self.incremental:
+            wanted = limits.LOG_REPLAYED_BYTES
+            seconds = min(max(REPLAY_SECONDS, COST_TIMES * self.cost_seconds), REPLAY_SECONDS_MAX)
+            if self.is_in_burst and entries < BURST_ENTRIES:
+                seconds = max(seconds, BURST_SECONDS)
+            if entries and self.work_seconds >= seconds:
+                return True
+        return entries >= self._due or self._bytes >= min(
+            wanted, limits.LOG_BYTES_MAX, self.bytes_max
+        )
+
+    @property
+    def is_overdue(self) -> bool:
+        """Whether the log has become too large for a snapshot to be put off."""
+        overhead = (self._index - self._snapshot_index) * ENTRY_OVERHEAD_BYTES
+        return self._bytes + overhead >= limits.LOG_REPLAYED_BYTES
+
+    @property
+    def leaves_much(self) -> bool:
+        """Whether the next start has enough to apply that a snapshot is due once writes end."""
+        if self.incremental:
+            return self.work_seconds > LEFT_SECONDS or self._bytes > LEFT_BYTES
+        return not self._copies and self._bytes > limits.LOG_LEFT_BYTES_MAX
+
+    @property
+    def halfway(self) -> int:
+        """An index in the middle of the log behind the newest snapshot."""
+        return (self._snapshot_index + self._index) // 2
+
+    @property
+    def snapshot_index(self) -> int:
+        return self._snapshot_index
+
+    def lacks(self, index: int) -> bool:
+        """Whether no snapshot covers the log up to ``index``."""
+        return self._snapshot_index < index
+
+    def begin(self) -> int:
+        """Reset the counts, because a snapshot is being written. Returns the bytes of its log."""
+        self.is_in_burst |= self.work_seconds >= REPLAY_SECONDS
+        size, self._bytes, self.work_seconds = self._bytes, 0, 0.0
+        self._due = self._threshold
+        return size
+
+    def at(self, index: int, size: int = 0) -> None:
+        """Record a snapshot of ``index`` that was saved, or came from the leader."""
+        self._snapshot_bytes = size
+        self._snapshot_index = max(self._snapshot_index, index)
+        if index > self._index:
+            self._index = index
+            self._bytes, self.work_seconds = 0, 0.0
+            self._runs.clear()
+
+    def keep_from(
+        self, index: int, sending: int | None, archived: int = 0, *, frees_space: bool = False
+    ) -> int:
+        """The first entry to keep behind the snapshot of ``index``.
+
+        ``sending`` is the index of an older snapshot that a follower is being sent, if any;
+        ``archived`` the last entry that an archive of the log has, if there is one. A snapshot that
+        ``frees_space`` keeps nothing for followers that lag.
+        """
+        if self._threshold < 0:
+            return 1
+        kept = 0 if frees_space else max(self._threshold // KEPT_PART, 1)
+        kept_bytes = min(limits.LOG_KEPT_BYTES_MAX, self.kept_bytes_max)
+        first = max(index + 1 - kept, self._first_within(kept_bytes))
+        if sending is not None:
+            sent_bytes = min(
+                limits.LOG_BYTES_MAX, max(2 * self.bytes_max, limits.LOG_KEPT_BYTES_MAX)
+            )
+            first = min(first, max(sending + 1, self._first_within(sent_bytes)))
+        if archived and archived != self.unarchived:
+            if archived + 1 < min(first, self._first_within(limits.LOG_UNARCHIVED_BYTES_MAX)):
+                self.unarchived = archived
+            else:
+                first = min(first, archived + 1)
+        first = max(1, min(first, index + 1))
+        while self._runs and self._runs[0][0] < first:
+            self._runs.popleft()
+        return first
+
+    def _first_within(self, size_max: int) -> int:
+        """From which entry on, as far as is known here, the log is no larger than that."""
+        size = 0
+        for last, run_bytes in reversed(self._runs):
+            size += run_bytes
+            if size > size_max:
+                return last + 1
+        return 0

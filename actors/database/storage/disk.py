@@ -1,0 +1,299 @@
+"""The disk seam: every byte that must survive goes through here.
+
+The write-ahead log, the snapshots and the identity file use nothing but a ``Disk``, so a test can
+put a simulated one in its place (lost and torn writes, full disk, failing sync). ``FileDisk`` is
+the real one. Any failure to write or to sync raises ``DiskFailure``; it is never retried.
+"""
+
+from __future__ import annotations
+
+import _thread
+import errno
+import fcntl
+import mmap
+import os
+import sys
+import weakref
+from contextlib import suppress
+from pathlib import Path
+from typing import Protocol
+
+from rayft.actors.base.errors import DiskFailure
+
+__all__ = [
+    "AppendFile",
+    "Disk",
+    "FileDisk",
+    "MappedFile",
+    "make_directories",
+    "sync",
+    "sync_directory",
+]
+
+LARGE_MAP_BYTES = 16 * 2**20
+FILE_MODE = 0o600
+DIRECTORY_MODE = 0o700
+
+
+def sync(descriptor: int, *, content_only: bool = False) -> None:
+    """Return only when a file, or the names in a directory, survive a power cut.
+
+    ``content_only``: its times need not. On macOS ``fsync`` leaves all in the drive's cache, and
+    there is no ``fdatasync``.
+    """
+    if sys.platform == "darwin":
+        try:
+            fcntl.fcntl(descriptor, fcntl.F_FULLFSYNC)
+        except OSError as error:
+            if error.errno not in (errno.ENOTSUP, errno.EINVAL, errno.ENOTTY):
+                raise
+            os.fsync(descriptor)  # this file system has no better one
+    elif content_only:
+        os.fdatasync(descriptor)
+    else:
+        os.fsync(descriptor)
+
+
+def sync_directory(directory: Path) -> None:
+    """Make the names in a directory durable."""
+    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    try:
+        sync(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def make_directories(path: Path) -> None:
+    """Make a directory and those above it that are missing, all of them durable."""
+    if not path.is_dir():
+        if path.parent != path:
+            make_directories(path.parent)
+        path.mkdir(mode=DIRECTORY_MODE, exist_ok=True)
+        sync_directory(path.parent)
+
+
+class AppendFile(Protocol):
+    """A file that only grows."""
+
+    def write(self, data: bytes) -> None:
+        """Append bytes, which are not durable before ``sync``."""
+
+    def sync(self) -> None:
+        """Return only when everything written so far survives a power cut."""
+
+    def size(self) -> int:
+        """Bytes in the file, written ones included."""
+
+    def close(self) -> None: ...
+
+
+class MappedFile(Protocol):
+    """A file that no longer changes. It can be read while this object or a slice of it lives."""
+
+    @property
+    def view(self) -> memoryview:
+        """The file's bytes, read-only. The operating system reads a page when it is touched."""
+
+    def read(self, offset: int, size: int) -> bytes:
+        """Copy bytes of the file by a system call, which may raise ``OSError``."""
+
+
+class Disk(Protocol):
+    """A directory tree; paths are relative to its root."""
+
+    def make_directory(self, path: str) -> None: ...
+
+    def names(self, directory: str) -> list[str]:
+        """Names in a directory, sorted."""
+
+    def read(self, path: str, offset: int = 0, size: int = -1) -> bytes: ...
+
+    def size(self, path: str) -> int: ...
+
+    def map(self, path: str) -> MappedFile:
+        """Map a file into memory. Raises ``FileNotFoundError`` if it is missing."""
+
+    def append(self, path: str) -> AppendFile:
+        """Open for appending; created (and its directory entry synced) if missing."""
+
+    def truncate(self, path: str, size: int) -> None:
+        """Durably cut a file to ``size`` bytes."""
+
+    def rename(self, source: str, target: str) -> None:
+        """Rename a file atomically and durably."""
+
+    def remove(self, path: str) -> None:
+        """Remove a file durably. A missing file is no error."""
+
+    def replace(self, path: str, data: bytes) -> None:
+        """Write a small file anew, atomically and durably (temporary file, sync, rename)."""
+
+    def free_bytes(self) -> int:
+        """The free space on the disk in bytes. Asking is cheap."""
+
+
+class _File:
+    def __init__(self, descriptor: int, size: int, durable: bool) -> None:
+        self._durable = durable
+        self._descriptor = descriptor
+        self._size = size
+
+    def write(self, data: bytes) -> None:
+        view = memoryview(data)
+        try:
+            while view:
+                view = view[os.write(self._descriptor, view) :]
+        except OSError as error:
+            raise DiskFailure(f"write failed: {error}") from error
+        self._size += len(data)
+
+    def sync(self) -> None:
+        try:
+            if self._durable:
+                sync(self._descriptor, content_only=True)
+        except OSError as error:
+            raise DiskFailure(f"sync failed: {error}") from error
+
+    def size(self) -> int:
+        return self._size
+
+    def close(self) -> None:
+        try:
+            os.close(self._descriptor)
+        except OSError as error:
+            raise DiskFailure(f"close failed: {error}") from error
+
+
+class _LargeMap(mmap.mmap):
+    """A mapping that is closed in a thread of its own, whoever drops the last reference.
+
+    The system frees a removed file when its last mapping is closed. That takes a quarter of a
+    second for each gigabyte, and the state machine's thread is often the last to use a file.
+    """
+
+    def __del__(self) -> None:
+        # ``threading`` takes locks, which the code that a finalizer interrupts may hold.
+        with suppress(RuntimeError):  # without another thread, this one closes it
+            _thread.start_new_thread(self.close, ())
+
+
+class _Mapping:
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+        weakref.finalize(self, os.close, descriptor)
+        size = os.fstat(descriptor).st_size  # an empty file cannot be mapped
+        kind = _LargeMap if size >= LARGE_MAP_BYTES else mmap.mmap
+        mapping = kind(descriptor, 0, access=mmap.ACCESS_READ) if size else b""
+        self.view = memoryview(mapping)
+
+    def read(self, offset: int, size: int) -> bytes:
+        data = os.pread(self._descriptor, size, offset)
+        while len(data) < size:  # one call reads 2 GiB at most
+            more = os.pread(self._descriptor, size - len(data), offset + len(data))
+            if not more:
+                break
+            data += more
+        return data
+
+
+class FileDisk:
+    """``Disk`` over a real directory, which must exist.
+
+    One that is not ``durable`` skips syncs, for data that nobody opens again.
+    """
+
+    def __init__(self, root: Path, *, durable: bool = True) -> None:
+        self._durable = durable
+        self.root = root
+
+    def _path(self, path: str) -> Path:
+        return self.root / path
+
+    def make_directory(self, path: str) -> None:
+        target = self._path(path)
+        try:
+            make_directories(target)
+        except OSError as error:
+            raise DiskFailure(f"cannot make the directory {target}: {error}") from error
+
+    def names(self, directory: str) -> list[str]:
+        return sorted(os.listdir(self._path(directory)))
+
+    def read(self, path: str, offset: int = 0, size: int = -1) -> bytes:
+        with self._path(path).open("rb") as file:
+            file.seek(offset)
+            return file.read(size)
+
+    def size(self, path: str) -> int:
+        return self._path(path).stat().st_size
+
+    def map(self, path: str) -> MappedFile:
+        try:
+            return _Mapping(os.open(self._path(path), os.O_RDONLY))
+        except FileNotFoundError:
+            raise
+        except OSError as error:
+            raise DiskFailure(f"cannot map {self._path(path)}: {error}") from error
+
+    def append(self, path: str) -> AppendFile:
+        target = self._path(path)
+        created = not target.exists()
+        try:
+            descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_APPEND, FILE_MODE)
+        except OSError as error:
+            raise DiskFailure(f"cannot open {target}: {error}") from error
+        if created:
+            self._sync_directory(target.parent)
+        return _File(descriptor, os.fstat(descriptor).st_size, self._durable)
+
+    def truncate(self, path: str, size: int) -> None:
+        try:
+            descriptor = os.open(self._path(path), os.O_WRONLY)
+            try:
+                os.ftruncate(descriptor, size)
+                sync(descriptor)
+            finally:
+                os.close(descriptor)
+        except OSError as error:
+            raise DiskFailure(f"truncate failed: {error}") from error
+
+    def rename(self, source: str, target: str) -> None:
+        try:
+            os.rename(self._path(source), self._path(target))
+        except OSError as error:
+            raise DiskFailure(f"rename failed: {error}") from error
+        self._sync_directory(self._path(target).parent)
+
+    def remove(self, path: str) -> None:
+        target = self._path(path)
+        try:
+            target.unlink(missing_ok=True)
+        except OSError as error:
+            raise DiskFailure(f"remove failed: {error}") from error
+        self._sync_directory(target.parent)
+
+    def replace(self, path: str, data: bytes) -> None:
+        temporary = path + ".tmp"
+        self.remove(temporary)
+        file = self.append(temporary)
+        try:
+            file.write(data)
+            file.sync()
+        finally:
+            file.close()
+        self.rename(temporary, path)
+
+    def free_bytes(self) -> int:
+        try:
+            found = os.statvfs(self.root)
+        except OSError as error:
+            raise DiskFailure(f"cannot look at the disk of {self.root}: {error}") from error
+        return found.f_bavail * found.f_frsize
+
+    def _sync_directory(self, directory: Path) -> None:
+        if not self._durable:
+            return
+        try:
+            sync_directory(directory)
+        except OSError as error:
+            raise DiskFailure(f"cannot sync directory {directory}: {error}") from error

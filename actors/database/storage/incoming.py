@@ -1,0 +1,107 @@
+"""A snapshot that arrives from another server in chunks: an image's file, or a checkpoint."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from rayft.actors.database.storage.block_directory import BlockDirectory, Draft
+from rayft.actors.database.storage.checkpoint import Manifest
+from rayft.actors.database.storage.checkpoint_transfer import MAGIC, PREFIX, BlockReceiver
+from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.snapshot_file import (
+    SNAPSHOT_MAGIC,
+    FileReader,
+    file_pieces,
+    read_parts,
+)
+from rayft.graph.errors import CorruptionError
+
+__all__ = ["Incoming"]
+
+_END = 2**63  # an offset behind all bytes
+
+
+class Incoming:
+    """Writes an arriving snapshot's file to ``path``, and a checkpoint's blocks to ``blocks``.
+
+    One thread owns it.
+    """
+
+    def __init__(self, disk: Disk, path: str, blocks: BlockDirectory) -> None:
+        disk.remove(path)
+        self.path = path
+        self._file = disk.append(path)
+        self._blocks = blocks
+        self._is_open = True
+        self._is_image = False
+        self._beginning = bytearray()  # until it is known to be an image, or the manifest is whole
+        self._head: dict[str, Any] = {}
+        self._draft: Draft | None = None
+        self._receiver: BlockReceiver | None = None
+        self._damage: CorruptionError | None = None
+
+    @property
+    def wanted(self) -> int:
+        """The offset of the next byte that is needed, which may lie behind the end."""
+        if self._damage is not None:
+            return _END
+        if self._receiver is not None:
+            return self._receiver.wanted
+        return self._file.size() if self._is_image else len(self._beginning)
+
+    def take(self, offset: int, data: bytes) -> None:
+        """Take a chunk. If it is damaged or leaves a gap, ``finish`` says so."""
+        if self._damage is not None:
+            return
+        try:
+            if offset > self.wanted or (offset < self.wanted and self._receiver is None):
+                raise CorruptionError(f"the chunk at byte {offset} does not follow the one before")
+            if self._is_image:
+                self._file.write(data)
+            elif self._receiver is None:
+                self._begin(data)
+            if self._receiver is not None:
+                self._receiver.take(offset, data)
+        except CorruptionError as error:
+            self._damage = error
+
+    def _begin(self, data: bytes) -> None:
+        beginning = self._beginning
+        beginning += data
+        if len(beginning) < PREFIX.size:
+            return
+        magic, manifest_bytes = PREFIX.unpack_from(beginning)
+        if magic != MAGIC:
+            self._is_image = True
+            self._file.write(bytes(beginning))
+        elif len(beginning) >= (end := PREFIX.size + manifest_bytes):
+            reader = FileReader(*read_parts([bytes(beginning[PREFIX.size : end])]), SNAPSHOT_MAGIC)
+            self._head = reader.head()
+            manifest = Manifest.decode(b"".join(reader.stream()))
+            self._draft = draft = self._blocks.begin()
+            self._receiver = BlockReceiver(manifest, end, draft.base, draft.file, self._blocks)
+        else:
+            return
+        beginning.clear()
+
+    def finish(self) -> None:
+        """Make all that has come durable. Raises ``CorruptionError`` if it is found damaged."""
+        if self._damage is not None:
+            raise self._damage
+        if self._receiver is not None:
+            manifest = self._receiver.finish()
+            for piece in file_pieces(SNAPSHOT_MAGIC, self._head, [manifest.encode()]):
+                self._file.write(piece)
+        self._file.sync()
+        self._close_file()
+
+    def close(self) -> None:
+        """End the transfer. Its blocks stay only if its file has been moved to the snapshots."""
+        self._close_file()
+        if self._draft is not None:
+            self._blocks.end(self._draft)
+
+    def _close_file(self) -> None:
+        if self._is_open:
+            self._is_open = False
+            self._file.close()

@@ -1,0 +1,85 @@
+"""Decides which blocks a checkpoint moves out of old files into its new one.
+
+A file is removed when none of its blocks is live. Two kinds of files are emptied before that:
+
+* Files that are mostly dead. So the files take at most twice the space of the data, besides one
+  that is being emptied, and no more bytes are moved than have died.
+* Small files, when there are many. The smallest are merged first, and a file joins them only if it
+  is not much larger than they are together. So a block is moved a logarithmic number of times.
+
+What counts as small grows with the data, which bounds the number of files at any size. One
+checkpoint moves a bounded number of bytes, and the next one goes on where it has stopped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from math import inf
+
+from rayft.actors.database.storage.block_files import Place, padded
+
+__all__ = ["blocks_to_move", "files_to_empty"]
+
+# A file is small if its live blocks have fewer bytes than this, or than a part of all live blocks.
+SMALL_BYTES = 16 * 2**20
+SMALL_PARTS = 64
+SMALL_FILES_MAX = 8
+LIVE_PART_MIN = 0.5
+# A checkpoint that frees space begins no further file after it has moved so much.
+EMPTIED_BYTES = 256 * 2**20
+
+
+def blocks_to_move(
+    used: Mapping[int, int],
+    sizes: Mapping[int, int],
+    places_in: Callable[[int], Iterable[Place]],
+    written: int,
+    room: float = inf,
+) -> list[Place]:
+    """The places of the blocks to move out of old files.
+
+    Args:
+        used: the live bytes of each old file that has any.
+        sizes: the bytes of each old file.
+        places_in: gives the live blocks of a file.
+        written: the bytes of the checkpoint's new blocks.
+        room: what the disk can spare.
+    """
+    small_bytes = max(SMALL_BYTES, sum(used.values()) // SMALL_PARTS)
+    by_use = sorted(used, key=used.__getitem__)
+    chosen = _small_files([number for number in by_use if used[number] < small_bytes], used)
+    chosen += [n for n in by_use if used[n] < LIVE_PART_MIN * sizes[n] and n not in chosen]
+    moved: list[Place] = []
+    left = min(3 * small_bytes + written, room)
+    for place in (place for number in chosen for place in places_in(number)):
+        if left <= 0:
+            break
+        moved.append(place)
+        left -= padded(place[3])
+    return moved
+
+
+def files_to_empty(used: Mapping[int, int], wanted: Iterable[int], room: float) -> list[int]:
+    """Those of the ``wanted`` files that one checkpoint empties, the cheapest first.
+
+    Only whole files are chosen, because to move a part of one would take space and free none.
+    """
+    chosen, moved = [], 0
+    for size, number in sorted((used[number], number) for number in wanted if number in used):
+        if moved + size > room or moved >= EMPTIED_BYTES:
+            break
+        chosen.append(number)
+        moved += size
+    return chosen
+
+
+def _small_files(small: list[int], used: Mapping[int, int]) -> list[int]:
+    """Those to merge of the ``small`` files, which are in ascending order of ``used`` bytes."""
+    if len(small) <= SMALL_FILES_MAX:
+        return []
+    count = len(small) - SMALL_FILES_MAX + 1
+    together = sum(used[number] for number in small[:count])
+    while count < len(small) and used[small[count]] <= 2 * together:
+        together += used[small[count]]
+        count += 1
+    return small[:count]

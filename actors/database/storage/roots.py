@@ -1,0 +1,69 @@
+"""The graphs in a snapshot: one root for each database, by the database's number."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Protocol, TypeAlias
+
+from rayft.actors.base import formats
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import LEGACY_VERSION, VERSION, Lender
+
+__all__ = [
+    "ChangedRoots",
+    "Changes",
+    "Roots",
+    "StoredRoot",
+    "StoredRoots",
+    "opened",
+    "root_version",
+]
+
+
+class StoredRoot(Protocol):
+    """A graph that lies in a checkpoint's files, and takes no memory until it is opened."""
+
+    def open(self, lend: Lender | None = None) -> Root:
+        """A new root with the graph's contents, which the caller may write to."""
+
+
+# By the number of the database. The default database has the number 0.
+Roots: TypeAlias = Mapping[int, Root | StoredRoot]
+# Likewise, the graphs that differ from those of a checkpoint. None stands for one that is gone.
+Changes: TypeAlias = Mapping[int, Root | StoredRoot | None]
+
+
+class StoredRoots(Mapping[int, StoredRoot]):
+    """The graphs of a checkpoint, which take no memory until they are looked up."""
+
+
+@dataclass(frozen=True, eq=False)
+class ChangedRoots(Mapping[int, Root | StoredRoot]):
+    """The graphs of a checkpoint with ``changes``. The next checkpoint visits only the changes."""
+
+    stored: Roots
+    changes: Changes
+
+    def __getitem__(self, number: int) -> Root | StoredRoot:
+        root = self.changes[number] if number in self.changes else self.stored[number]
+        if root is None:
+            raise KeyError(number)
+        return root
+
+    def __iter__(self) -> Iterator[int]:
+        yield from (number for number in self.stored if number not in self.changes)
+        yield from (number for number, root in self.changes.items() if root is not None)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+
+def root_version(log_format: int) -> int:
+    """The version in which graphs are stored while the log has this format."""
+    return LEGACY_VERSION if formats.CHECKPOINTS <= log_format < formats.COMPACT_ROOTS else VERSION
+
+
+def opened(root: Root | StoredRoot, lend: Lender | None = None) -> Root:
+    """The root itself, or the graph that a stored root stands for."""
+    return root if isinstance(root, Root) else root.open(lend)

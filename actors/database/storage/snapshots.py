@@ -1,0 +1,500 @@
+"""Snapshots on disk: written whole or not at all, checked when read, sent in chunks.
+
+A snapshot's file (``snapshot_file.py``) has a ``SnapshotMeta`` as its head. From format 6 on, the
+snapshot is a *checkpoint*: the file's stream is a manifest (``checkpoint.py``), and the graphs are
+in block files beside it. Before, the stream is an *image* of the one graph.
+
+The file is written to a temporary name, synced, renamed, and the directory synced; only then is the
+log cut. The one before it is removed after that, unless a follower is being sent it: each chunk
+that is read for a follower renews its *lease* on the file. A snapshot that comes from the leader is
+written to ``incoming.part`` as its chunks arrive, checked, and renamed in the same way.
+
+Format 1 had no membership in its meta data, format 2 no functions, and format 3 neither users nor
+the format of the log, and format 4 no name of the database; they are still read. What is written is
+the format that came with the log's (``FORMATS``): whoever may be sent the file, or go back to the
+version before, can read it (``formats.py``).
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, fields, replace
+from functools import partial
+from typing import Any, NoReturn
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRoom
+from rayft.actors.database.storage.block_directory import BlockDirectory
+from rayft.actors.database.storage.block_files import SYNC_BYTES
+from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest, SavedOf, StoredGraphs
+from rayft.actors.database.storage.checkpoint_transfer import Outgoing, sent_bytes
+from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter, Written
+from rayft.actors.database.storage.damage import OnDamage
+from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.incoming import Incoming
+from rayft.actors.database.storage.roots import Roots, opened, root_version
+from rayft.actors.database.storage.snapshot_file import (
+    SNAPSHOT_MAGIC,
+    FileReader,
+    file_pieces,
+    read_parts,
+)
+from rayft.actors.raft.membership import Membership
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
+
+__all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_of"]
+
+FORMAT_VERSION = 6
+# The format of files by that of the log.
+FORMATS = {1: 3, 2: 4, 3: 5, 4: FORMAT_VERSION, 5: FORMAT_VERSION}
+
+_INCOMING = "incoming.part"
+# How much larger than the last one the next image is taken to be.
+ROOM_PART = 1.25
+_LENT_MAX = limits.SNAPSHOT_LEASES_MAX
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotMeta:
+    """What a snapshot stands for: all entries up to ``index``, the last of them of ``term``."""
+
+    index: int
+    term: int
+    cluster_id: str
+    outcomes: str  # rayft.actors.database.state_machine.outcomes.OutcomeTable, hexadecimal
+    format: int = FORMATS[3]
+    # actors.raft.membership.Membership as of ``index``, hexadecimal; "" if no entry held one yet.
+    membership: str = ""
+    # What users have registered (``user_code.py``), by name, hexadecimal.
+    functions: Mapping[str, str] = field(default_factory=dict)
+    users: Sequence[Mapping[str, Any]] = ()  # ``Users.records``
+    log_format: int = formats.OLDEST  # in force behind ``index``
+    database: str = ""  # the UUID in element ids
+    archived: Sequence[int] = (0, 0)  # ``log_commands.LogArchived``
+    language: int = 5  # the default version of Cypher
+    # From format 6 on: the pages of the directory of databases (``catalog.py``), and the roles.
+    databases: Sequence[Mapping[Any, Any]] = ()
+    roles: Sequence[Mapping[str, Any]] = ()
+
+    @property
+    def is_checkpoint(self) -> bool:
+        return self.format >= FORMATS[formats.CHECKPOINTS]
+
+    def fields(self) -> dict[str, Any]:
+        """The metadata as the head of a snapshot file of its ``format``."""
+        found = {entry.name: getattr(self, entry.name) for entry in fields(self)}
+        for name in ("users", "databases", "roles"):
+            if not found[name]:
+                del found[name]
+        if self.format < FORMATS[2]:
+            del found["log_format"]
+        if self.format < FORMATS[3]:
+            del found["database"]
+        if not any(self.archived):
+            found.pop("archived", None)
+        if self.language == 5:
+            found.pop("language", None)
+        return found
+
+    def decoded_membership(self) -> Membership | None:
+        """Decode the snapshot's membership. Raises ``ValueError`` if it is damaged or too new."""
+        return Membership.decode(bytes.fromhex(self.membership)) if self.membership else None
+
+
+class SnapshotStore:
+    """The snapshots of one server.
+
+    ``write`` runs in a thread of its own, one at a time; ``lend`` and what concerns files from the
+    leader belong to the log's thread, the rest to the machine's.
+
+    ``on_damage`` is called by whichever thread finds a damaged block. By default it raises
+    ``DirectoryRefused``. A store that is ``read_only`` only reads the snapshots of another process.
+
+    Raises:
+        DirectoryRefused: the newest snapshot is damaged.
+        DiskFailure: a write or sync failed; the process must end.
+    """
+
+    def __init__(
+        self,
+        disk: Disk,
+        directory: str = "snapshots",
+        clock: Callable[[], float] = time.monotonic,
+        newest_format: int = formats.NEWEST,
+        *,
+        read_only: bool = False,
+    ) -> None:
+        self.directory = directory
+        self.on_damage: OnDamage = _refuse
+        self._disk = disk
+        self._format_max = FORMATS[newest_format]
+        self._clock = clock
+        self._lock = threading.RLock()
+        self._leases: dict[int, tuple[str, float]] = {}  # peer: file, until when
+        self._checkpoints: dict[str, Checkpoint | None] = {}  # by name; None for an image
+        self._outgoing: dict[str, Outgoing] = {}
+        self._incoming: Incoming | None = None
+        self._lacking_bytes = 0  # that the last checkpoint had no room for
+        self._read_only = read_only
+        if not read_only:
+            disk.make_directory(directory)
+            for name in disk.names(directory):
+                if name.endswith((".tmp", ".part")):
+                    disk.remove(self._path(name))
+        self.blocks = BlockDirectory(disk, directory, lambda what: self.on_damage(what))
+
+    @property
+    def disk(self) -> Disk:
+        return self._disk
+
+    def names(self) -> list[str]:
+        """Names of the snapshots, the oldest first."""
+        return [n for n in self._disk.names(self.directory) if n.endswith(".snapshot")]
+
+    def newest(self) -> str | None:
+        """Name of the newest snapshot."""
+        names = self.names()
+        return names[-1] if names else None
+
+    def base(self) -> tuple[int, Checkpoint]:
+        """The log index and the blocks of the newest checkpoint that was opened or written."""
+        name, checkpoint = self.blocks.named_base()
+        return mark_of(name)[0] if name else 0, checkpoint
+
+    def meta(self, name: str) -> SnapshotMeta:
+        """The head of a snapshot's file. That of a checkpoint lacks the directory of databases."""
+        return self._open(self._path(name))[0]
+
+    def size(self, name: str) -> int:
+        """The bytes that a snapshot is sent as."""
+        checkpoint, size = self._checkpoint(name), self._disk.size(self._path(name))
+        return size if checkpoint is None else sent_bytes(size, checkpoint.manifest)
+
+    # ----------------------------------------------------------------- writing
+
+    def has_room(self) -> bool:
+        """Whether the next snapshot is likely to fit on the disk."""
+        with self._lock:
+            name = self.newest()
+            size = self.size(name) if name and self._checkpoint(name) is None else 0
+        needed = max(size, self._lacking_bytes) * ROOM_PART
+        return self.blocks.room_bytes() >= needed
+
+    def forget_lack(self) -> None:
+        """Let the next checkpoint be tried, since it may be smaller than the one that failed."""
+        self._lacking_bytes = 0
+
+    def write(
+        self,
+        meta: SnapshotMeta,
+        roots: Roots,
+        rest: Callable[[], None] = lambda: None,
+        saved: SavedOf | None = None,
+    ) -> Written | None:
+        """Write a snapshot of ``meta.format`` durably, and remove the older ones.
+
+        ``rest`` is called after each piece of work. Returns None for an image. Raises
+        ``NoDiskRoom`` if a checkpoint does not fit, and ``CorruptionError`` if it needs a damaged
+        block; nothing has changed then.
+        """
+        if not meta.is_checkpoint:
+            assert roots.keys() == {0}
+            self.save(meta, _resting(write_snapshot(opened(roots[0])), rest))
+            return None
+        draft = self.blocks.begin()
+        try:
+            version = root_version(meta.log_format)
+            writer = CheckpointWriter(draft.base, draft.file, self.blocks, rest, version)
+            written = writer.write(roots, meta.databases, saved)
+            name = self.save(replace(meta, databases=()), [written.checkpoint.manifest.encode()])
+        except (NoDiskRoom, CorruptionError) as error:
+            self._lacking_bytes = error.size_bytes if isinstance(error, NoDiskRoom) else 0
+            self.blocks.end(draft)
+            self._remove_unused_blocks()
+            raise
+        self._lacking_bytes = 0
+        with self._lock:
+            self._checkpoints[name] = written.checkpoint
+        self.blocks.build_on(name, written.checkpoint)
+        if self.blocks.base is written.checkpoint:
+            for mended in writer.mended:
+                del self.blocks.damage.copies[mended]
+        for graph in writer.taken_over:
+            graph.checkpoint = written.checkpoint
+        self.blocks.end(draft)
+        self._remove_unused_blocks()
+        return written
+
+    def save(self, meta: SnapshotMeta, stream: Iterable[bytes]) -> str:
+        """Write a snapshot's file durably, remove the older ones, and return its name."""
+        name = _name(meta.index, meta.term)
+        temporary = self._path(name + ".tmp")
+        self._disk.remove(temporary)
+        file = self._disk.append(temporary)
+        try:
+            unsynced = 0
+            for piece in file_pieces(SNAPSHOT_MAGIC, meta.fields(), stream):
+                file.write(piece)
+                unsynced += len(piece)
+                if unsynced >= SYNC_BYTES:
+                    file.sync()
+                    unsynced = 0
+            file.sync()
+        finally:
+            file.close()
+        self._disk.rename(temporary, self._path(name))
+        self._remove_older_files(name)
+        return name
+
+    # ----------------------------------------------------------------- reading
+
+    def read(
+        self, name: str, saved: SavedOf | None = None, *, graphs: bool = True
+    ) -> tuple[SnapshotMeta, Roots]:
+        """The contents of a snapshot. ``saved`` finds the saved HNSW indexes.
+
+        A checkpoint's files are only mapped, and the next checkpoint builds on them. Without
+        ``graphs``, an image is only verified.
+        """
+        meta, stream = self.load(name)
+        checkpoint = self._checkpoint(name)
+        if checkpoint is not None:
+            if pages := checkpoint.catalog.database_pages:
+                meta = replace(meta, databases=[page.contents for page in pages])
+            self.blocks.build_on(name, checkpoint)
+            if self._read_only:  # it never learns that the others are removed
+                self._checkpoints = {name: checkpoint}
+            return meta, StoredGraphs(checkpoint, saved)
+        if graphs:
+            return meta, {0: read_snapshot(stream, saved(0) if saved else None)}
+        for _ in stream:
+            pass
+        return meta, {}
+
+    def load(self, name: str) -> tuple[SnapshotMeta, Iterator[bytes]]:
+        """Open a snapshot's file; return its head, and a stream that is checked as it is read."""
+        meta, reader = self._open(self._path(name))
+        return meta, _checked(self._path(name), reader)
+
+    def _checkpoint(self, name: str) -> Checkpoint | None:
+        """The checkpoint with that name, whose files are then open; None if it is an image."""
+        with self._lock:
+            if name not in self._checkpoints:
+                meta, stream = self.load(name)
+                try:
+                    self._checkpoints[name] = (
+                        self.blocks.open(Manifest.decode(b"".join(stream)))
+                        if meta.is_checkpoint
+                        else None
+                    )
+                except CorruptionError as error:
+                    raise _damaged(self._path(name), error) from error
+            return self._checkpoints[name]
+
+    # ----------------------------------------------------------------- to followers
+
+    def lend(self, peer: int, index: int, term: int) -> str | None:
+        """The snapshot to send to ``peer``: the one asked for if it is there, or else the newest.
+
+        It is not removed before the peer has not asked for ``limits.SNAPSHOT_LEASE_SECONDS``.
+        """
+        with self._lock:
+            names = self.names()
+            wanted = _name(index, term)
+            name = wanted if wanted in names else names[-1] if names else None
+            self._leases.pop(peer, None)
+            if name is not None:
+                self._leases[peer] = (name, self._clock() + limits.SNAPSHOT_LEASE_SECONDS)
+            return name
+
+    def lent(self) -> int | None:
+        """Index of the oldest snapshot that is being sent, if any."""
+        with self._lock:
+            return min((mark_of(name)[0] for name in self._lent()), default=None)
+
+    def _lent(self) -> set[str]:
+        """Files with a lease; of too many the oldest lose it."""
+        now = self._clock()
+        self._leases = {p: lease for p, lease in self._leases.items() if lease[1] >= now}
+        return set(sorted({name for name, _ in self._leases.values()})[-_LENT_MAX:])
+
+    def chunk(self, name: str, offset: int, size: int) -> bytes:
+        """Some of the bytes that a snapshot is sent as."""
+        with self._lock:
+            checkpoint, outgoing = self._checkpoint(name), self._outgoing.get(name)
+            if checkpoint is not None and outgoing is None:
+                outgoing = self._outgoing[name] = Outgoing(self._verified_file(name), checkpoint)
+        if outgoing is None:
+            return self._disk.read(self._path(name), offset, size)
+        return outgoing.read(offset, size, self.blocks.damage.lost)
+
+    def _verified_file(self, name: str) -> bytes:
+        data = self._disk.read(self._path(name))
+        reader = FileReader(*read_parts([data]), SNAPSHOT_MAGIC)
+        try:
+            reader.head()
+            for _ in reader.stream():
+                pass
+        except CorruptionError as error:
+            self.on_damage(f"{self._path(name)} is damaged: {error.message}")
+        return data
+
+    # ----------------------------------------------------------------- from the leader
+
+    def receive(self, offset: int, data: bytes) -> int:
+        """Take a chunk of a snapshot from the leader, and return the offset that is needed next.
+
+        A chunk at offset 0 begins anew.
+        """
+        if offset == 0:
+            self.abandon()
+            self._incoming = self.begin_incoming(self.directory)
+        if self._incoming is None:
+            raise DiskFailure(f"a snapshot chunk at byte {offset} does not follow what is here")
+        self._incoming.take(offset, data)
+        return self._incoming.wanted
+
+    def finish(self) -> str:
+        """Sync, check and name a received snapshot.
+
+        Raises ``DirectoryRefused`` if it is damaged.
+        """
+        assert self._incoming is not None
+        try:
+            return self.finish_incoming(self._incoming, self.directory)
+        finally:
+            self.abandon()
+
+    def abandon(self) -> None:
+        """Close the transfer from the leader, if there is one."""
+        if self._incoming is not None:
+            self._incoming.close()
+            self._incoming = None
+
+    def begin_incoming(self, directory: str) -> Incoming:
+        """Begin to receive a snapshot whose file is to wait in ``directory``."""
+        self._remove_unused_blocks()  # those of a transfer that was given up may be many
+        return Incoming(self._disk, f"{directory}/{_INCOMING}", self.blocks)
+
+    def finish_incoming(self, incoming: Incoming, directory: str) -> str:
+        """Do as ``finish``, for a transfer of ``begin_incoming``, which the caller closes."""
+        try:
+            incoming.finish()
+        except CorruptionError as error:
+            raise _damaged(incoming.path, error) from error
+        meta, reader = self._open(incoming.path)
+        for _ in _checked(incoming.path, reader):
+            pass
+        name = _name(meta.index, meta.term)
+        with self._lock:
+            self._disk.rename(incoming.path, f"{directory}/{name}")
+            if directory == self.directory:
+                self._forget(name)
+        return name
+
+    def adopt(self, path: str, name: str) -> None:
+        """Make a file that was received elsewhere on the disk the newest snapshot."""
+        with self._lock:
+            self._disk.rename(path, self._path(name))
+            self._forget(name)
+        if (checkpoint := self._checkpoint(name)) is not None:
+            self.blocks.build_on(name, checkpoint)
+        self.remove_older(name)
+
+    # ----------------------------------------------------------------- removing
+
+    def remove(self, name: str) -> None:
+        """Remove a snapshot that cannot be used."""
+        with self._lock:
+            self._disk.remove(self._path(name))
+            self._forget(name)
+        self.blocks.forget(name)
+
+    def remove_older(self, name: str) -> None:
+        """Remove the snapshots before ``name`` once that is loaded, and all unused block files."""
+        self._remove_older_files(name)
+        self._remove_unused_blocks()
+
+    def set_aside(self, folder: str) -> None:
+        """Move all files to another folder, because the state in them is wrong."""
+        self._disk.make_directory(folder)
+        for name in self._disk.names(self.directory):
+            self._disk.rename(self._path(name), f"{folder}/{name}")
+            self._forget(name)
+            self.blocks.forget(name)
+
+    def _remove_older_files(self, name: str) -> None:
+        with self._lock:
+            kept = self._lent()
+            for other in self.names():
+                if other < name and other not in kept:
+                    self._disk.remove(self._path(other))
+                    self._forget(other)
+
+    def _remove_unused_blocks(self) -> None:
+        def stored() -> list[Checkpoint]:
+            with self._lock:
+                names = self.names()
+                for name in self._checkpoints.keys() - names:
+                    self._forget(name)  # it was superseded while it was being written
+                return [found for name in names if (found := self._checkpoint(name))]
+
+        with suppress(DirectoryRefused):  # nobody knows which files a damaged manifest needs
+            self.blocks.remove_unused(stored)
+
+    def _forget(self, name: str) -> None:
+        self._checkpoints.pop(name, None)
+        self._outgoing.pop(name, None)
+
+    # ----------------------------------------------------------------- files
+
+    def _path(self, name: str) -> str:
+        return f"{self.directory}/{name}"
+
+    def _open(self, path: str) -> tuple[SnapshotMeta, FileReader]:
+        reader = FileReader(partial(self._disk.read, path), self._disk.size(path), SNAPSHOT_MAGIC)
+        try:
+            head = reader.head()
+        except CorruptionError as error:
+            raise _damaged(path, error) from error
+        if not 1 <= head["format"] <= self._format_max:
+            raise DirectoryRefused(
+                f"{path} has format {head['format']}, this version reads formats up to "
+                f"{self._format_max}. Start the version that wrote it."
+            )
+        return SnapshotMeta(**head), reader
+
+
+def _checked(path: str, reader: FileReader) -> Iterator[bytes]:
+    try:
+        yield from reader.stream()
+    except CorruptionError as error:
+        raise _damaged(path, error) from error
+
+
+def _resting(stream: Iterable[bytes], rest: Callable[[], None]) -> Iterator[bytes]:
+    for piece in stream:
+        yield piece
+        rest()
+
+
+def _refuse(what: str) -> NoReturn:
+    raise DirectoryRefused(f"{what}. " + DAMAGED)
+
+
+def _name(index: int, term: int) -> str:
+    return f"{index:016d}-{term:08d}.snapshot"
+
+
+def mark_of(name: str) -> tuple[int, int]:
+    """Index and term of the snapshot in a file of that name."""
+    index, _, term = name.removesuffix(".snapshot").partition("-")
+    return int(index), int(term)
+
+
+def _damaged(path: str, error: CorruptionError) -> DirectoryRefused:
+    return DirectoryRefused(f"the snapshot {path} is damaged: {error.message}. " + DAMAGED)

@@ -1,0 +1,97 @@
+"""The blocks of a graph that arrive one by one, and are no graph before the last one is there.
+
+Blocks are held compressed until a checkpoint has them, and are then read from its mapped files. A
+checkpoint stores them as one directory that lists all of them as leaves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from rayft.actors.database.storage.packed_blocks import PackedBlock
+from rayft.graph.storage.base.blocks import Block, Directory, Extent, Listing, Sink, Source, Steps
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.stored.roots import Lender, open_root, version_of
+
+__all__ = ["UPLOAD", "UploadedBlocks"]
+
+# Their number among the roots of a checkpoint. No database, base of a branch or past state has it.
+UPLOAD = -(2**39)
+
+
+class _Held:
+    """The extent of a block in memory. It counts as moved, so that graphs adopt a file's copy."""
+
+    moved = True
+
+    def __init__(self, block: PackedBlock) -> None:
+        self.block = block
+
+    def read(self) -> memoryview:
+        return memoryview(self.block.unpack())
+
+
+class UploadedBlocks:
+    """Blocks on their way to a graph, and that graph's ``Source``. One thread changes it.
+
+    ``description`` is the owner's, and is stored with the blocks.
+    """
+
+    def __init__(self) -> None:
+        self.description = b""
+        self.held_bytes = 0  # of the blocks in memory, before compression
+        self._blocks: dict[bytes, Block] = {}
+        self._last = b""
+
+    @classmethod
+    def stored(cls, top: bytes, source: Source) -> UploadedBlocks:
+        """The blocks that ``write`` has stored. Raises ``CorruptionError``."""
+        found, directory = cls(), Directory(source, top)
+        found.description, found._last = directory.data(), directory.data()
+        found._blocks = {name: directory.block(name) for name in directory.leaves}
+        return found
+
+    def add(self, blocks: Iterable[PackedBlock]) -> None:
+        for block in blocks:
+            self._last = block.name
+            if block.name not in self._blocks:
+                self._blocks[block.name] = Block(block.name, _Held(block))
+                self.held_bytes += block.size
+
+    def find(self, name: bytes) -> Extent | None:
+        block = self._blocks.get(name)
+        return None if block is None else block.extent
+
+    def open(self, lend: Lender | None = None) -> Root:
+        """Open the graph whose top block was added last. Raises ``CorruptionError``."""
+        return open_root(self._last, self, lend=lend)
+
+    def root_version(self) -> int:
+        """The version of the graph whose top block was added last. Raises ``CorruptionError``."""
+        return version_of(self._last, self)
+
+    def fork(self) -> UploadedBlocks:
+        """A copy that another thread may ``write`` while this one grows."""
+        twin = UploadedBlocks()
+        twin.description, twin._last = self.description, self._last
+        twin._blocks = self._blocks.copy()
+        return twin
+
+    def write(self, sink: Sink) -> Steps[bytes]:
+        """Give a sink the blocks that it lacks, and return the name of their directory."""
+        listing = Listing()
+        listing.data(self.description)
+        listing.data(self._last)
+        for block in self._blocks.values():
+            block.keep(sink)
+            listing.leaves.append(block.name)
+            yield
+        return listing.put(sink)
+
+    def adopt(self, source: Source) -> None:
+        """Read from ``source`` the blocks that were written to it, which frees their memory."""
+        self.held_bytes = 0
+        for block in self._blocks.values():
+            block.locate(source)
+            if isinstance(block.extent, _Held):
+                self.held_bytes += block.extent.block.size

@@ -1,0 +1,200 @@
+"""The gateway of an opened database: the usual sessions, whose server is a call away.
+
+A handle talks Bolt over a socket pair, which has no name that another process could connect to.
+So no code of the server runs in the program's threads, where Ctrl-C could stop it half-way.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import secrets
+import socket
+import threading
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from math import inf
+from types import SimpleNamespace
+from typing import Any
+from weakref import WeakSet
+
+import uvloop
+
+from rayft.actors.base import formats, limits
+from rayft.actors.base.config import SEED_RAFT
+from rayft.actors.base.logs import log, new_thread
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.connections.admission import Admission
+from rayft.actors.database.gateway.connections.listener import Listener
+from rayft.actors.database.gateway.frontend import Frontend
+from rayft.actors.database.rpc.codec import decode_replies, encode_replies
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.server.administration_server import GatewayMet
+from rayft.actors.database.server.info import server_status
+from rayft.actors.launch.in_process.server import SERVER_ID, InProcessServer
+
+__all__ = ["HOST", "InProcessGateway"]
+
+HOST = "127.0.0.1"
+SWEEP_SECONDS = 1.0
+# The event loop answers at once, unless other threads keep the interpreter.
+CALL_SECONDS_MAX = 60.0
+
+
+class InProcessGateway:
+    """A gateway with an event loop in a thread of its own. It is also its server's ``Links``.
+
+    Any thread may call the public methods.
+    """
+
+    def __init__(self, queries: QuerySettings) -> None:
+        self.port = 0  # at which it serves Bolt and HTTP; 0 if it does not
+        self._key = secrets.randbits(63) | 1
+        self._loop: asyncio.AbstractEventLoop = uvloop.new_event_loop()
+        self._loop.set_exception_handler(_log_failure)
+        self._router = Router(
+            SERVER_ID,
+            lambda _, message: self._server.submit(self._key, message),
+            self._loop,
+            replication_timeout_s=SEED_RAFT.replication_timeout / 1000,
+            queries=queries,
+            key=self._key,
+        )
+        self._frontend = Frontend(self._router, DEFAULT_BOLT)
+        self.secret = self._frontend.secret
+        self._admission = Admission(
+            strangers_max=limits.STRANGERS_MAX,
+            clients_max=DEFAULT_BOLT.connections_max,
+            clients_per_address_max=DEFAULT_BOLT.connections_per_address_max,
+        )
+        self._listener = Listener(DEFAULT_BOLT, self._admission, self._frontend.greet)
+        self._thread = new_thread("gateway", self._loop.run_forever)
+        self._lock = threading.Lock()  # nothing is handed to a loop that is being closed
+        self._stopped = False
+        self._opening_port = asyncio.Lock()
+        self._handle_sockets: WeakSet[socket.socket] = WeakSet()
+
+    def start(self, server: InProcessServer) -> None:
+        """Begin to take clients for ``server``."""
+
+        async def status() -> dict[str, Any]:
+            return server_status(server.assembly, {})
+
+        self._server = server
+        actor = SimpleNamespace(status=SimpleNamespace(remote=status))  # see ``call_actor``
+        self._router.meet(
+            Introduction("server", SERVER_ID, 1, actor, format=formats.NEWEST, exact_reads=True)
+        )
+        self._advertise("")
+        self._loop.call_later(SWEEP_SECONDS, self._sweep)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """End all connections with their transactions, and then the thread."""
+        with self._lock:
+            self._stopped = True
+        if self._thread.is_alive():
+            asyncio.run_coroutine_threadsafe(self._end_clients(), self._loop)
+            self._thread.join()
+            self._server.assembly.executor.transactions.close_clients(self._key)
+        for one in self._handle_sockets:  # a forked child may keep the gateway's end open
+            with suppress(OSError):
+                one.shutdown(socket.SHUT_RDWR)
+        self._loop.close()
+
+    def connect(self) -> socket.socket:
+        """Return a socket whose other end is a trusted session. Raises ``OSError``."""
+        with self._lock:
+            if self._stopped:
+                raise ConnectionRefusedError("the database is closed")
+            client, accepted = socket.socketpair()
+            self._handle_sockets.add(client)
+            asyncio.run_coroutine_threadsafe(self._accept(accepted), self._loop)
+        return client
+
+    def listen(self, port: int) -> None:
+        """Serve Bolt and HTTP at a loopback port, or with 0 at a free one. Raises ``OSError``."""
+        with self._lock:
+            if self._stopped:
+                raise ConnectionRefusedError("the database is closed")
+            listening = asyncio.run_coroutine_threadsafe(self._listen(port), self._loop)
+        listening.result(CALL_SECONDS_MAX)
+
+    def leave_to_parent(self) -> None:
+        """In a forked child, close the copy of the port, so that the parent can free it."""
+        for listening in self._listener.sockets:
+            os.close(listening.detach())
+
+    # ----------------------------------------------------------------- assembly.Links
+
+    def send(self, peer: int, data: bytes) -> None:
+        raise AssertionError("a cluster of one has no peers")
+
+    def connected(self) -> tuple[tuple[int, int], ...]:
+        return ()
+
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
+        # The gateway changes replies, and the server may keep them.
+        self._call_soon(self._router.on_replies, decode_replies(encode_replies(replies)))
+
+    def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
+        self._call_soon(self._router.on_announcement, server_id, term, leader, role)
+
+    def _call_soon(self, callback: Callable[..., None], *arguments: Any) -> None:
+        if threading.get_ident() == self._thread.ident and not self._stopped:
+            self._loop.call_soon(callback, *arguments)
+            return
+        with self._lock:
+            if not self._stopped:
+                self._loop.call_soon_threadsafe(callback, *arguments)
+
+    # ----------------------------------------------------------------- in the event loop
+
+    async def _accept(self, accepted: socket.socket) -> None:
+        accepted.setblocking(False)
+        visitor = self._admission.arrive("local", self._loop.time(), accepted.close)
+        transport, _ = await self._loop.connect_accepted_socket(
+            lambda: self._frontend.greet_handle(visitor, True), accepted
+        )
+        visitor.abort = transport.abort
+
+    async def _listen(self, port: int) -> None:
+        async with self._opening_port:
+            if not self.port:
+                self.port = await self._listener.open(HOST, port)
+                self._advertise(f"{HOST}:{self.port}")
+                log.info("listening", host=HOST, port=self.port)
+
+    def _advertise(self, address: str) -> None:
+        self._router.access = address, self.secret, ""
+        self._router.meet(
+            Introduction("gateway", SERVER_ID, 1, None, address, self._key, format=formats.NEWEST)
+        )
+        if address:
+            self._server.assembly.post(GatewayMet(SERVER_ID, address, True, self._key))
+
+    def _sweep(self) -> None:
+        self._loop.call_later(SWEEP_SECONDS, self._sweep)
+        self._frontend.sweep(self._listener)
+
+    async def _end_clients(self) -> None:
+        try:
+            self._listener.close()
+            for visitor in self._admission.late(inf):
+                visitor.abort()
+            for session in list(self._frontend.sessions):
+                session.abort()
+            await asyncio.sleep(0)
+            if tasks := asyncio.all_tasks() - {asyncio.current_task()}:
+                for task in tasks:
+                    task.cancel()
+                await asyncio.wait(tasks, timeout=SWEEP_SECONDS)
+        finally:
+            self._loop.call_soon(self._loop.stop)
+
+
+def _log_failure(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    log.error(context["message"], exc_info=context.get("exception"))

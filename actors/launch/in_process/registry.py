@@ -1,0 +1,88 @@
+"""The databases that this process has opened, and who uses each of them.
+
+A directory is open once, however many handles use it. It is closed with its last handle, or when
+the program exits. A handle that is only dropped counts as closed, unless the database serves a
+port, where others may use it.
+"""
+
+from __future__ import annotations
+
+import atexit
+import os
+import tempfile
+import threading
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.database.execution.memory_pool import MemoryPool
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
+from rayft.actors.launch.in_process.database import InProcessDatabase
+from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
+
+__all__ = ["REGISTRY"]
+
+
+class Registry:
+    """The open databases of this process, by directory. Thread-safe."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._databases: dict[Path, InProcessDatabase] = {}
+        self._inherited: list[InProcessDatabase] = []
+
+    def acquire(
+        self, root: Path | None, settings: Mapping[str, Any], user: object
+    ) -> InProcessDatabase:
+        """Open a directory, or with None a temporary one, for as long as ``user`` lives.
+
+        ``settings`` are the fields of ``QuerySettings`` that the user has asked for.
+        """
+        with self._lock:
+            self._databases = {r: d for r, d in self._databases.items() if not d.closed.is_set()}
+            found = self._databases.get(root) if root else None
+            if found is not None:
+                is_in_place = found.is_in_place()
+                if is_in_place and replace(found.queries, **settings) == found.queries:
+                    if found.add_user(user):
+                        return found
+                elif is_in_place and found.has_users():
+                    raise ConfigurationError(
+                        "rayft.open",
+                        "",
+                        f"{root} is open in this process already, with other arguments",
+                        "close its handles first, or leave the arguments out",
+                    )
+                found.close()
+            path = root or Path(tempfile.mkdtemp(prefix="rayft-")).resolve()
+            queries = replace(DEFAULT_QUERIES, readers=0, **settings)
+            database = InProcessDatabase(path, queries, temporary=root is None)
+            self._databases[path] = database
+            database.add_user(user)
+            database.open()
+            return database
+
+    def close_all(self) -> None:
+        for database in list(self._databases.values()):
+            database.close()
+
+    def after_fork(self) -> None:
+        """Forget the parent's databases. They stay referenced, so that none is finalized."""
+        inherited, self._databases = list(self._databases.values()), {}
+        self._lock = threading.Lock()
+        self._inherited += inherited
+        for database in inherited:
+            database.leave_to_parent()
+
+    def memory_pools(self) -> list[MemoryPool]:
+        databases = list(self._databases.values())
+        return [one.server.assembly.executor.memory for one in databases if one.is_open]
+
+
+REGISTRY = Registry()
+atexit.register(REGISTRY.close_all)
+os.register_at_fork(after_in_child=REGISTRY.after_fork)
+SPARE_MEMORY.has_room = lambda size: all(p.can_spare(size) for p in REGISTRY.memory_pools())
+SPARE_MEMORY.may_fill_index = lambda: all(p.may_fill_index() for p in REGISTRY.memory_pools())

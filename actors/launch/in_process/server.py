@@ -1,0 +1,194 @@
+"""The server of an opened database: an ``Assembly`` with threads that end, and with no peers.
+
+``server/server_process.py`` is its counterpart in a process of the database's own. That one tunes
+the interpreter and ends the process at a failure; this one does neither.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+import time
+from collections.abc import Callable
+from contextlib import ExitStack, suppress
+from functools import partial
+
+from rayft.actors.base.addresses import Place
+from rayft.actors.base.config import SEED_RAFT
+from rayft.actors.base.errors import DirectoryRefused, DiskFailure
+from rayft.actors.base.logs import OwnLog, new_thread
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.reader_pool import ReaderPool
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.codec import decode_requests
+from rayft.actors.database.rpc.receiver_threads import receive_one
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.server.assembly import Assembly, Inbox, Links, Surroundings
+from rayft.actors.database.server.info import raft_info, storage_info
+from rayft.actors.database.server.server_loop import ServerLoop
+from rayft.actors.database.server.server_settings import ServerSettings
+from rayft.actors.database.server.timer import Timer
+from rayft.actors.database.server.worker import Worker
+from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.neighbour_files import NeighbourFiles
+from rayft.actors.platform.process_memory import MeasuredMemory
+from rayft.actors.raft.messages import Tick
+from rayft.bolt import status as codes
+
+__all__ = ["SERVER_ID", "InProcessServer", "belongs_to_cluster"]
+
+SERVER_ID = 1
+# Nobody listens there. It is the address that the command gives to its first server.
+ADDRESS = "127.0.0.1:7001"
+# There is no follower to send heartbeats to; the ticks only drive the core's time-outs.
+HEARTBEAT_INTERVAL_MS = 500
+END_POLL_SECONDS = 0.005
+_NO_OTHER_SERVERS = (
+    "This database runs inside a Python program (rayft.open), where it has one server. Nothing was "
+    "done. To make it a cluster, close it and run: "
+    "memgraph_ha --durability_directory DIRECTORY --servers 3"
+)
+
+
+def belongs_to_cluster(root: os.PathLike[str]) -> DirectoryRefused:
+    """The error for a directory whose server must not run without its peers."""
+    return DirectoryRefused(
+        f"{root} belongs to a cluster of several servers, so rayft.open cannot serve it. Start it "
+        "with memgraph_ha or rayft.connect(directory=...). To work on a copy, make a backup there, "
+        "and restore that into an opened database."
+    )
+
+
+class InProcessServer:
+    """One running server. What it has started is stopped when ``cleanup`` closes.
+
+    ``fail`` is told of an error after which the server must not go on, and sets ``ended``.
+
+    Raises:
+        DirectoryRefused, CorruptionError, DiskFailure: the directory cannot be used.
+    """
+
+    def __init__(
+        self,
+        directory: DataDirectory,
+        queries: QuerySettings,
+        links: Links,
+        fail: Callable[[BaseException], None],
+        ended: threading.Event,
+        cleanup: ExitStack,
+    ) -> None:
+        self._directory = directory
+        self._fail = fail
+        self._workers: dict[str, Worker] = {}
+        self._tasks: set[object] = set()  # a token for each further thread that may write files
+        query_log = OwnLog(directory.path / "log" / "query.log", SERVER_ID)
+        cleanup.callback(query_log.close)
+        inbox, self._readers = Inbox(), ReaderPool(fail)
+        surroundings = Surroundings(
+            run_reads=self._readers.submit,
+            reader_load=self._readers.load,
+            fail=fail,
+            new_worker=self._new_worker,
+            spawn=self._spawn,
+            pause=time.sleep,
+            process_memory=MeasuredMemory(),
+            log_query=query_log.append,
+            neighbours=NeighbourFiles(directory.path / "neighbours"),
+            core={"alone": True},
+        )
+        settings = _settings(directory, queries)
+        assembly = Assembly(settings, directory, links, inbox, surroundings, self._inform)
+        self.assembly = assembly
+        if [member.server_id for member in assembly.core.membership.members] != [SERVER_ID]:
+            assembly.wal.close()
+            raise belongs_to_cluster(directory.path.parent)
+        assembly.administrator.refusal = _NO_OTHER_SERVERS
+        assembly.machine_thread.may_have_followers = False
+        self._timer = timer = Timer(self.tick)
+        self._loop = ServerLoop(lambda: timer.arm(assembly.advance()), inbox.is_empty, fail, ended)
+        inbox.posted = self._loop.posted
+        self._readers.start()
+        assembly.start()
+        cleanup.callback(self._stop)
+        timer.start()
+        self._loop.start()
+
+    def tick(self) -> None:
+        """Have the server loop take a turn."""
+        self.assembly.inbox.post(Tick(self.assembly.now_ms))
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether the server leads, has applied its log, and has recorded its cluster there."""
+        core, replica = self.assembly.core, self.assembly.replica
+        return bool(
+            replica.leading_term
+            and replica.cluster_id
+            and replica.format == self.assembly.settings.newest_format
+            and Place.of(core.membership.members[0].address).directory
+        )
+
+    def submit(self, gateway: int, message: bytes) -> None:
+        """Dispatch a message of requests, and run its small statements in the calling thread."""
+        try:
+            dispatch = partial(self.assembly.dispatcher.submit, gateway, decode_requests(message))
+            receive_one(dispatch, self._workers["statements"])
+        except BaseException as error:
+            self._fail(error)
+
+    def _stop(self) -> None:
+        """Return only when no thread writes to the directory any more."""
+        self._loop.stop()
+        self._timer.stop()
+        self._readers.stop()
+        with suppress(DiskFailure):  # of closing the log, whose acknowledged entries are synced
+            self.assembly.stop()
+        while any(worker.is_alive() for worker in self._workers.values()) or self._tasks:
+            time.sleep(END_POLL_SECONDS)
+
+    def _new_worker(
+        self,
+        name: str,
+        on_failure: Callable[[BaseException], None],
+        after_batch: Callable[[], float] | None = None,
+    ) -> Worker:
+        self._workers[name] = Worker(name, on_failure, after_batch)
+        return self._workers[name]
+
+    def _spawn(self, name: str, task: Callable[[], None]) -> None:
+        def run() -> None:
+            try:
+                task()
+            finally:
+                self._tasks.discard(run)
+
+        self._tasks.add(run)
+        try:
+            new_thread(name, run).start()
+        except RuntimeError:  # from 3.12 on, Python starts no thread while the program exits
+            run()
+
+    def _inform(self, request: requests.Request) -> Reply:
+        assembly = self.assembly
+        if isinstance(request, requests.RaftInfo):
+            return raft_info(request, assembly.core, assembly.replica)
+        if isinstance(request, requests.Restart):
+            code, message = codes.UNSUPPORTED_COMMAND.encode(), _NO_OTHER_SERVERS.encode()
+            return Reply(request.id, Status.FAILED, head=code, body=message)
+        return storage_info(request, assembly.machine, self._directory, assembly.fleet)
+
+
+def _settings(directory: DataDirectory, queries: QuerySettings) -> ServerSettings:
+    return ServerSettings(
+        server_id=SERVER_ID,
+        voters=(SERVER_ID,),
+        directory=str(directory.path),
+        supervisor_pid=0,
+        election_timeout_min_ms=SEED_RAFT.election_timeout_min,
+        election_timeout_max_ms=SEED_RAFT.election_timeout_max,
+        heartbeat_interval_ms=HEARTBEAT_INTERVAL_MS,
+        replication_timeout_ms=SEED_RAFT.replication_timeout,
+        log_size_snapshot_threshold=SEED_RAFT.log_size_snapshot_threshold,
+        address=ADDRESS,
+        queries=queries,
+    )

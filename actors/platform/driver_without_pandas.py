@@ -1,0 +1,13 @@
+"""Imports the ``neo4j`` package without pandas and pyarrow: see ``without_pandas.py``."""
+
+from __future__ import annotations
+
+import sys
+
+from rayft.actors.platform.without_pandas import without_pandas
+
+__all__: list[str] = []
+
+if "neo4j" not in sys.modules:
+    with without_pandas():
+        import neo4j  # noqa: F401

@@ -1,0 +1,187 @@
+"""The memory of this process and of its machine: how much there is, and how to give some back.
+
+Two allocators keep what a program has freed. One is ``malloc``: jemalloc where the process was
+started with it (``launch/jemalloc.py``), and else that of the C library. A server asks it to return
+its free pages. It uses a single arena, which costs nothing where one thread runs at a time.
+
+The other is Python's. It keeps small objects in blocks of a MiB, and returns a block only when all
+of it is free. After a large query or a deletion, a few survivors hold on to most blocks for good.
+So while much is being allocated, a server has ``malloc`` allocate its objects, where a survivor
+holds on to a few pages at most. At other times Python does it, which is faster.
+
+A server has no transparent huge pages. NumPy asks for them under large arrays, and that outlasts an
+array. Linux would then fill 2 MiB around each survivor again, after they were returned.
+
+Python looks for cycles of references whenever 700 more objects live than before. The transactions
+in progress alone are more than that. Each search would walk the tables of chunks that they have
+copied, and call them old, which soon brings on a search of the whole heap. So a server waits for
+more objects. The memory pool collects at once when memory is short.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import os
+import re
+import sys
+import sysconfig
+import tracemalloc
+import weakref
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+
+from rayft.actors.platform.prctl import refuse_huge_pages
+
+__all__ = ["MeasuredMemory", "ProcessMemory", "RealMemory", "cgroup_folders", "machine_bytes"]
+
+_M_ARENA_MAX = -8  # malloc.h of glibc
+_PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
+_YOUNG_OBJECTS_MAX = 20_000
+_RAW, _MEM, _OBJ = range(3)  # PyMemAllocatorDomain of Python's C API
+# The files with limits, by version. Above memory.high, Linux slows a process almost to a halt.
+_CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")}
+
+
+class ProcessMemory:
+    """The memory of a process that is not measured, as in the simulator: it never runs short."""
+
+    machine_bytes = 1 << 50  # for all processes of the host, or of the container
+    empty_bytes = 0  # what the process took before it had data
+    shared_bytes = 0  # the part of it that falls to others, with whom it shares pages
+
+    def resident_bytes(self) -> int:
+        """The memory that the system cannot reclaim: pages of mapped files do not count."""
+        return 0
+
+    def trim(self) -> None:
+        """Return freed memory to the operating system."""
+
+    def collect(self) -> None:
+        """Free objects that only refer to one another."""
+
+    def allocate_returnably(self, returnably: bool) -> None:
+        """Choose between an allocator whose memory ``trim`` can return, and the fastest one."""
+
+
+class MeasuredMemory(ProcessMemory):
+    """The memory of a user's process, which is measured and otherwise left alone. Thread-safe."""
+
+    def __init__(self) -> None:
+        self.machine_bytes = machine_bytes()
+        self._page_bytes = os.sysconf("SC_PAGE_SIZE")
+        self._statm = os.open("/proc/self/statm", os.O_RDONLY) if sys.platform == "linux" else None
+        if self._statm is not None:
+            weakref.finalize(self, os.close, self._statm).atexit = False
+
+    def resident_bytes(self) -> int:
+        if self._statm is not None:
+            _, resident, of_files, *_ = os.pread(self._statm, 128, 0).split()
+            return (int(resident) - int(of_files)) * self._page_bytes
+        import psutil
+
+        return int(psutil.Process().memory_info().rss)
+
+
+class RealMemory(MeasuredMemory):
+    """The memory of a process that is the database's own. Thread-safe."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._trim = _prepare_malloc()
+        refuse_huge_pages()
+        gc.set_threshold(_YOUNG_OBJECTS_MAX)
+        self._allocators = {} if self._trim is None else _object_allocators()
+        self.allocate_returnably(True)  # for the snapshot and the log at the start
+        self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
+
+    def trim(self) -> None:
+        if self._trim is not None:
+            self._trim()
+
+    def collect(self) -> None:
+        gc.collect()
+
+    def allocate_returnably(self, returnably: bool) -> None:
+        if self._allocators and not tracemalloc.is_tracing():
+            for domain in (_MEM, _OBJ):
+                allocator = ctypes.byref(self._allocators[returnably])
+                ctypes.pythonapi.PyMem_SetAllocator(domain, allocator)
+
+
+def _prepare_malloc() -> Callable[[], object] | None:
+    """Set up ``malloc``, and return what trims it. Unknown ones return memory by themselves."""
+    library = ctypes.CDLL(None)
+    if hasattr(library, "mallctl"):
+        return partial(library.mallctl, _PURGE_ALL, None, None, None, ctypes.c_size_t(0))
+    if hasattr(library, "malloc_trim"):
+        library.mallopt(_M_ARENA_MAX, 1)
+        return partial(library.malloc_trim, 0)
+    return None
+
+
+class _Allocator(ctypes.Structure):
+    """``PyMemAllocatorEx``: a context, and four functions."""
+
+    _fields_ = [(name, ctypes.c_void_p) for name in ("ctx", "malloc", "calloc", "realloc", "free")]
+
+
+def _object_allocators() -> dict[bool, _Allocator]:
+    """Python's own allocator, under False, and one that takes new objects from malloc, under True.
+
+    They can be exchanged at any time, because Python's allocator frees and resizes for both. It
+    passes on the objects that are not its own, as it does with any of more than 512 bytes. Empty if
+    another allocator or a hook is in use.
+    """
+    raw, own = _Allocator(), _Allocator()
+    ctypes.pythonapi.PyMem_GetAllocator(_RAW, ctypes.byref(raw))
+    ctypes.pythonapi.PyMem_GetAllocator(_OBJ, ctypes.byref(own))
+    is_pymalloc = sysconfig.get_config_var("WITH_PYMALLOC") and not os.environ.get("PYTHONMALLOC")
+    if not is_pymalloc or sysconfig.get_config_var("Py_GIL_DISABLED") or raw.ctx or own.ctx:
+        return {}
+    return {False: own, True: _Allocator(None, raw.malloc, raw.calloc, own.realloc, own.free)}
+
+
+def _shared_bytes() -> int:
+    """Anonymous memory less its proportional share (proc_pid_smaps(5)); 0 if it is not known."""
+    try:
+        text = Path("/proc/self/smaps_rollup").read_text()
+    except OSError:
+        return 0
+    sizes = {
+        name: int(kib)
+        for name, kib in re.findall(r"^(Anonymous|Pss_Anon): +(\d+) kB", text, re.MULTILINE)
+    }
+    anonymous = sizes.get("Anonymous", 0)
+    return 1024 * (anonymous - sizes.get("Pss_Anon", anonymous))
+
+
+def machine_bytes(root: Path = Path("/")) -> int:
+    """The host's memory, or the lowest limit of a cgroup that this process is in."""
+    return min([os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES"), *_cgroup_limits(root)])
+
+
+def _cgroup_limits(root: Path) -> Iterator[int]:
+    for version, folder in cgroup_folders("memory", root):
+        for name in _CGROUP_FILES[version]:
+            with suppress(OSError, ValueError):  # "max" is no limit
+                yield int((folder / name).read_text())
+
+
+def cgroup_folders(controller: str, root: Path) -> Iterator[tuple[int, Path]]:
+    """The version and the folder of this process's cgroups, and of those above them (cgroups(7)).
+
+    A container may see its own cgroup at the top, under a path that does not exist for it.
+    """
+    try:
+        lines = (root / "proc/self/cgroup").read_text().splitlines()
+    except OSError:
+        return
+    for line in lines:
+        _, controllers, path = line.split(":", 2)  # version 2 names no controllers
+        if not controllers or controller in controllers.split(","):
+            mount, own = root / "sys/fs/cgroup", Path(path.lstrip("/"))
+            for group in (own, *own.parents):
+                yield (1, mount / controller / group) if controllers else (2, mount / group)

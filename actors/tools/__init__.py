@@ -1,0 +1,1 @@
+"""What users run against a database: the Python handle, import and export, backups."""

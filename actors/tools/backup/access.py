@@ -1,0 +1,127 @@
+"""Sends a backup's denials, users and roles to a cluster, and says what became of them.
+
+The cluster's leader decides (``auth/restored_access.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from msgspec import json
+
+from rayft.actors.database.auth.passwords import blank_hashes
+from rayft.actors.database.auth.restored_access import AccessReport, AccessRequest
+from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
+from rayft.actors.database.auth.users import Users
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord
+from rayft.actors.database.storage.backup_file import Contents
+from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.remote_directory import Run, listed
+from rayft.bolt import status as codes
+
+__all__ = ["SavedAccess"]
+
+
+class _OlderServer(BackupRefused):
+    """A server does not know the step ACCESS."""
+
+
+class SavedAccess:
+    """The users and roles of one backup. Raises ``BackupRefused``, and what ``run`` raises."""
+
+    def __init__(self, contents: Contents, run: Run, *, with_users: bool = False) -> None:
+        self._manifest = manifest = contents.manifest
+        self._cluster_id = (manifest or contents.head).cluster_id
+        self._run = run
+        self._with_users = with_users
+        self.has_changed = False
+        try:
+            self._saved = decode_access(manifest.access) if manifest else Users()
+        except ValueError as error:
+            raise BackupRefused(f"the backup is damaged: {error}") from error
+        self.remarks: list[str] = []
+        self.warnings: list[str] = []  # somebody may now read what was hidden
+
+    def restore_denials(self, record: DatabaseRecord, name: str) -> None:
+        """Give the database ``name`` the denials of one of the backup, before it gets its graph."""
+        record = self._guarded(record)
+        denials = denials_on(self._saved, [record])
+        try:
+            report = self._send(denials, {record: name})
+        except _OlderServer:
+            if denials.roles or any(user.privileges for user in denials):
+                raise
+            report = AccessReport()
+        if report.denied:
+            self.has_changed = True
+            self.remarks.append(f"restored the denials on {name} for {_once(report.denied)}")
+        if self._manifest is None:
+            lost = "this backup was made without its denials, as earlier releases did"
+        elif report.absent and not self._with_users:
+            lost = f"the denials for {_once(report.absent)} were left out, who do not exist here"
+        else:
+            return
+        if report.readers is None:
+            self.warnings.append(f"{lost}. SHOW PRIVILEGES says who can read {name} now")
+        elif report.readers:
+            self.warnings.append(f"{lost}. {name} can now be read by {listed(report.readers)}")
+        else:
+            self.remarks.append(f"{lost}. Whoever gets the role reader can read all of {name}")
+
+    def check_users(self) -> None:
+        """Raise if the cluster, or this client's privileges, do not allow restoring users."""
+        self._send(Users(), {}, with_users=True)
+
+    def restore_users(self, targets: Mapping[DatabaseRecord, str]) -> None:
+        """Restore all users and roles, with their privileges on these databases."""
+        saved, targets = self._saved, {self._guarded(one): name for one, name in targets.items()}
+        report = self._send(saved, targets, with_users=True)
+        self.has_changed = True
+        by_number = {record.number: record for record in targets}
+        for user in filter(None, map(saved.named, report.waiting)):
+            named = filter(None, (by_number.get(one.database) for one in user.privileges))
+            self._send(Users([user]), {one: targets[one] for one in named}, with_users=True)
+        created = len(saved) - len(report.kept) - len(report.refused)
+        self.remarks.append(f"restored the roles and privileges, and {created:,} users")
+        blank = [u.name for u in saved if blank_hashes(u.password.encode()) == u.password.encode()]
+        for text, names in (
+            ("these users exist here, and keep their passwords", report.kept),
+            ("left out, because other users have their names now", report.refused),
+            ("the archived log lacks their passwords, so set new ones for", blank),
+        ):
+            self.remarks += [f"{text}: {listed(names)}"] if names else []
+        if withheld := [f"{name} ({', '.join(lost)})" for name, lost in report.withheld.items()]:
+            self.warnings.append(
+                "these users may be other people than those of the backup, so they did not get "
+                f"these roles, nor the denials in them: {listed(withheld)}. If they are the same "
+                "people, use GRANT ROLE and GRANT DATABASE"
+            )
+
+    def _guarded(self, record: DatabaseRecord) -> DatabaseRecord:
+        """The database whose privileges hold for one of the backup. A branch has its parent's."""
+        return (self._manifest.parent if self._manifest else None) or record
+
+    def _send(
+        self, users: Users, targets: Mapping[DatabaseRecord, str], *, with_users: bool = False
+    ) -> AccessReport:
+        saved = encode_access(users) if self._manifest else ""
+        request = AccessRequest(self._cluster_id, saved, tuple(targets.items()), with_users)
+        for _ in range(2):  # a new leader can only say that it was done, and it may be repeated
+            values = {"access": json.encode(request)}
+            try:
+                ((result,),) = self._run(SYSTEM_DATABASE, "RESTORE DATABASE ACCESS", values)
+            except Exception as error:  # of the handle or the driver, which a command may wrap
+                found = (getattr(one, "code", "") for one in (error, error.__cause__))
+                if codes.STATEMENT_SYNTAX_ERROR not in found:
+                    raise
+                raise _OlderServer(
+                    "a server of this cluster runs an older version, which cannot restore the "
+                    "backup's denials or users. Upgrade it"
+                ) from None
+            if result != "done":
+                return json.decode(result, type=AccessReport)
+        raise BackupRefused("the cluster's leader changes again and again")
+
+
+def _once(names: list[str]) -> str:
+    return listed(sorted(set(names)))

@@ -1,0 +1,109 @@
+"""Reads what the files in a location say about themselves, without reading their data.
+
+A location may hold the files of several clusters, for instance when a cluster was lost and an empty
+one has started at its address. A backup's head names the cluster in which its graph began, and that
+id survives a restore. A log file names the cluster that wrote it, and the backup that it leads on
+from. Backups of one chosen database count as a cluster of their own (``BackupHead.series``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import partial
+from typing import Generic, TypeVar
+
+from rayft.actors.database.storage.backup_file import (
+    MAGIC,
+    BackupHead,
+    Contents,
+    read_backup_head,
+    read_outline,
+)
+from rayft.actors.database.storage.log_file import LogHead, read_log_head
+from rayft.actors.database.storage.snapshot_file import FileReader
+from rayft.actors.tools.backup.files import HEAD_BYTES_MAX, BackupRefused
+from rayft.actors.tools.backup.locations import Location
+from rayft.graph.errors import CorruptionError
+
+__all__ = ["Heads", "backup_heads", "backup_outlines", "clusters_of", "log_heads", "outline_of"]
+
+READS_AT_ONCE = 16
+
+Head = TypeVar("Head")
+
+
+@dataclass(frozen=True, slots=True)
+class Heads(Generic[Head]):
+    """The heads of files by name, the oldest first; and why the others cannot be read."""
+
+    readable: dict[str, Head]
+    unreadable: dict[str, str]
+
+
+def backup_heads(location: Location) -> Heads[BackupHead]:
+    """Read the heads of a location's backups. Raises ``BackupRefused`` if listing fails."""
+
+    def read(name: str) -> BackupHead:
+        return read_backup_head(_reader(location, name))
+
+    return _read_heads(location, location.names(), read)
+
+
+def backup_outlines(location: Location) -> Heads[Contents]:
+    """Like ``backup_heads``, with each backup's directory and manifest."""
+    return _read_heads(location, location.names(), partial(outline_of, location))
+
+
+def outline_of(location: Location, name: str) -> Contents:
+    """A backup's head, directory and manifest. Raises ``BackupRefused`` or ``CorruptionError``."""
+    return read_outline(_reader(location, name))
+
+
+def _reader(location: Location, name: str) -> FileReader:
+    start = location.read(name, HEAD_BYTES_MAX)
+
+    def read(offset: int, size: int) -> bytes:
+        if offset + size <= len(start) or len(start) < HEAD_BYTES_MAX:
+            return start[offset : offset + size]
+        return location.read(name, size, offset)
+
+    return FileReader(read, None, MAGIC)
+
+
+def log_heads(location: Location) -> Heads[LogHead]:
+    """Read the heads of a location's log files. Raises ``BackupRefused`` if listing fails."""
+    return _read_heads(
+        location,
+        location.log_names(),
+        lambda name: read_log_head(location.read(name, HEAD_BYTES_MAX)),
+    )
+
+
+def _read_heads(
+    location: Location, names: Sequence[str], read_head: Callable[[str], Head]
+) -> Heads[Head]:
+    heads: Heads[Head] = Heads({}, {})
+    with ThreadPoolExecutor(READS_AT_ONCE) as pool:
+        reads = [pool.submit(read_head, name) for name in names]
+        try:
+            for name, read in zip(names, reads, strict=True):
+                try:
+                    heads.readable[name] = read.result()
+                except CorruptionError as error:
+                    heads.unreadable[name] = f"{name} is damaged: {error.message}"
+                except BackupRefused as error:
+                    heads.unreadable[name] = str(error)
+                    location.names()  # raises if the whole location is away
+        finally:
+            pool.shutdown(cancel_futures=True)
+    return heads
+
+
+def clusters_of(backups: Mapping[str, BackupHead]) -> dict[str, list[str]]:
+    """The names of each cluster's backups, the oldest first."""
+    clusters: dict[str, list[str]] = {}
+    for name, head in backups.items():
+        clusters.setdefault(head.series, []).append(name)
+    return clusters

@@ -1,0 +1,195 @@
+"""Chooses what to restore from a folder: which cluster, which backup, and how much of the log.
+
+Whatever else the folder holds that the user may have meant is reported. All functions raise
+``BackupRefused``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from datetime import UTC, datetime
+from pathlib import Path
+
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.tools.backup.catalog import (
+    Heads,
+    backup_heads,
+    backup_outlines,
+    clusters_of,
+    log_heads,
+)
+from rayft.actors.tools.backup.file_names import made_at
+from rayft.actors.tools.backup.files import BackupRefused, temporary_file
+from rayft.actors.tools.backup.locations import Location
+from rayft.actors.tools.backup.point_in_time import (
+    Plan,
+    chains_of,
+    has_changes,
+    moment_text,
+    plan_restore,
+    replay,
+)
+from rayft.actors.tools.backup.remote_directory import listed
+from rayft.actors.tools.backup.restoring import Choice, check_holds
+from rayft.actors.tools.backup.saved import SavedBackup, opened_saved
+from rayft.actors.tools.backup.scratch import Scratch
+
+__all__ = [
+    "backups_by_cluster",
+    "backups_of_one_cluster",
+    "later_transactions",
+    "latest_moment",
+    "only_in_older_backups",
+    "state_at",
+]
+
+
+def backups_by_cluster(location: Location, cluster: str | None) -> dict[str, list[str]]:
+    """The backups of each cluster whose id begins with ``cluster``, the oldest first.
+
+    An unreadable backup may be any cluster's. It is listed for all of them, so that an older one
+    never takes its place unnoticed.
+    """
+    heads = backup_heads(location)
+    if not heads.readable and not heads.unreadable:
+        raise BackupRefused(
+            f"{location.describe()} contains no backup named like rayft-20261224T060000Z.backup"
+        )
+    clusters = clusters_of(heads.readable) or {cluster or "": []}
+    chosen = {key: names for key, names in clusters.items() if key.startswith(cluster or "")}
+    if not chosen:
+        raise BackupRefused(
+            f"{location.describe()} has no backup of cluster {cluster}. It has:\n"
+            f"{_overview(heads)}\nChoose one of these"
+        )
+    return {key: sorted([*names, *heads.unreadable]) for key, names in chosen.items()}
+
+
+def backups_of_one_cluster(location: Location, cluster: str | None, remedy: str) -> list[str]:
+    """The backups of the chosen cluster. ``remedy`` is the advice if several clusters match."""
+    first, *others = backups_by_cluster(location, cluster).values()
+    if others:
+        raise BackupRefused(
+            f"{location.describe()} holds backups of several clusters:\n"
+            f"{_overview(backup_heads(location))}\n{remedy}"
+        )
+    return first
+
+
+def _overview(heads: Heads[BackupHead]) -> str:
+    """Describe the backups in a location, with one line for each cluster."""
+    lines = []
+    for cluster_id, names in clusters_of(heads.readable).items():
+        newest = heads.readable[names[-1]]
+        size = f"{newest.nodes} nodes and {newest.relationships} relationships"
+        lines.append(f"  {cluster_id}: the newest of {len(names)} is {names[-1]}, with {size}")
+    return "\n".join(lines)
+
+
+def only_in_older_backups(location: Location, names: Sequence[str]) -> Iterator[str]:
+    """Sentences about the databases, users and branches that the newest of these backups lacks."""
+    outlines, seen = backup_outlines(location).readable, set[str]()
+    for name in filter(outlines.__contains__, reversed(names)):
+        things = {f"the database {record.name}" for record in outlines[name].directory}
+        if manifest := outlines[name].manifest:
+            things.update(["the users"] * manifest.holds.users)
+            things.update(["the branches"] * manifest.holds.branches)
+        if seen and things - seen:
+            yield f"the last backup of {listed(sorted(things - seen))} is {name}"
+        seen |= things
+
+
+def later_transactions(location: Location, backup: SavedBackup, name: str) -> Iterator[str]:
+    """A sentence about the archived transactions that came after a backup, if there are any."""
+    logs, manifest = log_heads(location).readable, backup.contents.manifest
+    clusters = {head.cluster_id for head in logs.values() if head.backup == name}
+    clusters.add((manifest or backup.contents.head).cluster_id)
+    index = backup.contents.head.index
+    files = [
+        (n, head) for n, head in logs.items() if head.cluster_id in clusters and head.last > index
+    ]
+    if has_changes(location, files, index):
+        end = moment_text(chains_of(files)[-1].end)
+        yield (
+            f"left out: the transactions after this backup, which are archived up to {end}. "
+            "--until latest restores them, too"
+        )
+
+
+def latest_moment(location: Location, names: Sequence[str], choice: Choice) -> datetime | None:
+    """The end of the log behind these backups; None if the newest backup is later than that.
+
+    It is refused if a lost or damaged log file hides later transactions.
+    """
+    logs, outlines = log_heads(location), backup_outlines(location).readable
+    chains = [one for one in chains_of(logs.readable.items()) if one.backups.keys() & names]
+    clusters = {head.cluster_id for head in logs.readable.values() if head.backup in names}
+    chain = max(chains, key=lambda one: one.end, default=None)
+    made = made_at(names[-1])
+    if (newest := outlines.get(names[-1])) is not None:
+        made = datetime.fromisoformat(newest.head.created).replace(tzinfo=UTC)
+        manifest = newest.manifest
+        # A server that was behind may have made it, and a single run may have left things out.
+        if chain and manifest and manifest.cluster_id == chain.cluster_id:
+            lacks = choice.users > manifest.holds.users or choice.branches > manifest.holds.branches
+            if names[-1] not in chain.backups and (lacks or newest.head.index <= chain.last):
+                made = chain.end
+    if chain is not None and chain.end >= made:
+        end, last_name, remedy = chain.end, chain.files[-1][0], "Add --until '{}' instead"
+    else:
+        chain, end, last_name = None, made, names[-1].removesuffix(".backup")
+        remedy = "Without --until, the backup of {} is restored"
+    hidden = [reason for name, reason in logs.unreadable.items() if name > last_name]
+    for name, head in logs.readable.items():
+        if head.cluster_id in clusters and head.latest_ms > end.timestamp() * 1000 + 1:
+            hidden.append(f"the archived log has a gap before {name}")
+    if hidden:
+        advice = remedy.format(moment_text(end))
+        raise BackupRefused(f"the latest moment cannot be restored: {hidden[0]}. {advice}")
+    return None if chain is None else end
+
+
+@contextmanager
+def state_at(
+    location: Location,
+    names: Sequence[str],
+    moment: datetime,
+    choice: Choice,
+    report: Callable[[str], None],
+) -> Iterator[SavedBackup]:
+    """The state of a moment as a backup, from the newest usable one before it and the log."""
+    logs = log_heads(location)
+    try:
+        plans = plan_restore(chains_of(logs.readable.items()), names, moment)
+    except BackupRefused as error:
+        raise BackupRefused(". ".join([str(error), *logs.unreadable.values()][:2])) from None
+    with temporary_file() as file:
+        used, errors = "", []
+        for plan in plans:
+            try:
+                index, is_whole = _write_state(location, plan, moment, choice, file)
+            except BackupRefused as error:
+                errors.append(error)
+                continue
+            used = f"used {plan.backup} and the log from there to index {index}"
+            if is_whole:
+                break
+        if not used:
+            raise errors[0]
+        for text in dict.fromkeys(map(str, errors)):
+            report(f"{text}. Another backup is used")
+        report(used)
+        yield SavedBackup(file, f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}")
+
+
+def _write_state(
+    location: Location, plan: Plan, moment: datetime, choice: Choice, file: Path
+) -> tuple[int, bool]:
+    """Write the state of a moment to a file; return its log index, and if it has all branches."""
+    with opened_saved(location, plan.backup) as saved, Scratch(for_writes=True) as scratch:
+        check_holds(saved, choice)
+        replica = replay(location, plan, saved, moment, scratch, branches=choice.branches)
+        with file.open("wb") as opened:
+            opened.writelines(replica.file(moment))
+    return replica.applied_index, not replica.omitted_branches

@@ -1,0 +1,155 @@
+"""Writes and checks one backup file on this machine.
+
+A backup is written beside its place, synced, checked as a whole, and only then renamed.
+"""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import BinaryIO
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.storage.backup_file import BLOCKS, MAGIC, BackupHead, read_backup_head
+from rayft.actors.database.storage.backup_manifest import Wanted
+from rayft.actors.database.storage.disk import sync, sync_directory
+from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
+from rayft.graph.errors import CorruptionError
+
+__all__ = [
+    "FILE_MODE",
+    "HEAD_BYTES_MAX",
+    "BackupRefused",
+    "ShowProgress",
+    "checked_rows",
+    "damage_refused",
+    "inspect_backup",
+    "inspect_file",
+    "no_temporary_file",
+    "opened_backup",
+    "receive_backup",
+    "temporary_file",
+]
+
+FILE_MODE = 0o600
+# The head of a backup or log file is shorter.
+HEAD_BYTES_MAX = 4096
+
+ShowProgress = Callable[[int, int], None]  # bytes so far, bytes in all (0: not known)
+
+
+class BackupRefused(RayftError):
+    """A backup file cannot be read or written. Nothing was changed."""
+
+
+def checked_rows(rows: Iterable[bytes], wanted: Wanted) -> Iterator[bytes]:
+    """The rows of BACKUP DATABASE. Raises ``BackupRefused`` if the server ignored ``wanted``."""
+    for number, row in enumerate(rows):
+        if not number and (wanted.users or wanted.branches):
+            with damage_refused("the server's answer"):
+                head = read_backup_head(FileReader(*read_parts([row]), MAGIC))
+            if head.format <= BLOCKS:
+                raise BackupRefused(
+                    "the server runs an older version, which cannot save users or branches"
+                )
+        yield row
+
+
+def receive_backup(
+    path: Path, rows: Iterable[bytes], progress: ShowProgress = lambda done, size: None
+) -> BackupHead:
+    """Write a backup file atomically and durably, and return its head.
+
+    A file that was there is replaced. Raises ``BackupRefused``, and what ``rows`` raises.
+    """
+    temporary = path.with_name(path.name + ".part")
+    try:
+        with open(os.open(temporary, os.O_RDWR | os.O_CREAT | os.O_TRUNC, FILE_MODE), "wb") as file:
+            size = 0
+            for row in rows:
+                file.write(row)
+                size += len(row)
+                progress(size, 0)
+            file.flush()
+            sync(file.fileno())
+        head = inspect_backup(temporary)
+        os.replace(temporary, path)
+        sync_directory(path.parent)
+    except OSError as error:
+        raise BackupRefused(f"{path} cannot be written: {error.strerror or error}") from error
+    finally:
+        with suppress(OSError):  # the first error is the one to show
+            temporary.unlink()
+    return head
+
+
+@contextmanager
+def temporary_file() -> Iterator[Path]:
+    """A path for a backup on its way. An ``OSError`` in the block becomes ``BackupRefused``."""
+    try:
+        with tempfile.TemporaryDirectory(prefix="rayft-") as folder:
+            yield Path(folder) / "graph.backup"
+    except BrokenPipeError:  # of standard output
+        raise
+    except OSError as error:
+        raise no_temporary_file(error) from error
+
+
+def no_temporary_file(error: Exception) -> BackupRefused:
+    """The error for a temporary file that cannot be written."""
+    return BackupRefused(
+        f"a temporary file cannot be written: {getattr(error, 'strerror', None) or error}. Set "
+        "TMPDIR to a directory with room for the backup"
+    )
+
+
+def inspect_backup(path: Path, name: str = "") -> BackupHead:
+    """Verify a backup file's checksums, and return its head.
+
+    Raises ``BackupRefused``, which calls the file ``name`` if that is given.
+    """
+    with opened_backup(path, name) as reader:
+        return _inspected(reader)
+
+
+def inspect_file(file: BinaryIO, size: int, name: str) -> BackupHead:
+    """Verify the checksums of an open backup file, which errors call ``name``."""
+    with damage_refused(name):
+        return _inspected(_reader(file, size))
+
+
+def _inspected(reader: FileReader) -> BackupHead:
+    head = read_backup_head(reader)
+    for _ in reader.stream():
+        pass
+    return head
+
+
+@contextmanager
+def opened_backup(path: Path, name: str) -> Iterator[FileReader]:
+    """Open a backup file for reading. Its errors are raised as ``BackupRefused``."""
+    try:
+        with path.open("rb") as file, damage_refused(name or str(path)):
+            yield _reader(file, os.fstat(file.fileno()).st_size)
+    except OSError as error:
+        raise BackupRefused(f"{path} cannot be read: {error.strerror or error}") from error
+
+
+def _reader(file: BinaryIO, size: int) -> FileReader:
+    def read(offset: int, length: int) -> bytes:
+        file.seek(offset)
+        return file.read(length)
+
+    return FileReader(read, size, MAGIC)
+
+
+@contextmanager
+def damage_refused(name: str) -> Iterator[None]:
+    """Raise a ``CorruptionError`` of the block as ``BackupRefused``, about the backup ``name``."""
+    try:
+        yield
+    except CorruptionError as error:
+        raise BackupRefused(f"{name} is not a valid backup: {error.message}") from error

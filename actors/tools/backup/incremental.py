@@ -1,0 +1,96 @@
+"""Makes a backup in a folder, and stores only the blocks that the folder lacks (``packs.py``).
+
+The blocks are written first, and the backup's own file last. After a crash in between there is no
+backup, and the next one uses the packs that were finished.
+
+A new backup must not inherit damage unnoticed. So it relies on no pack that is missing or has a
+wrong size, and each time a random part of the packs is read and verified.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterable, Iterator
+from itertools import chain, islice
+
+from rayft.actors.database.storage.backup_file import (
+    MAGIC,
+    BackupHead,
+    BlocksHead,
+    read_backup_head,
+    read_contents,
+    read_in_order,
+    take_blocks,
+)
+from rayft.actors.database.storage.packed_blocks import PackedBlock
+from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
+from rayft.actors.tools.backup.files import BackupRefused, ShowProgress, damage_refused
+from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.packs import Packs, PackWriter
+
+__all__ = ["IncrementalBackup"]
+
+# Each backup verifies one in so many of the packs, and at least one.
+VERIFIED_PARTS = 16
+# The names that a server is told fit into one message. Other blocks may be sent in vain.
+KNOWN_MAX = 400_000
+
+
+class IncrementalBackup:
+    """One backup into the folder of ``lease``. ``report`` is told of damaged packs.
+
+    Raises ``BackupRefused``.
+    """
+
+    def __init__(self, lease: Lease, report: Callable[[str], None]) -> None:
+        self._lease = lease
+        self._writer = PackWriter(lease.location, lease.renew)
+        doomed = lease.doomed_by_others()  # before the packs are listed, or one could go between
+        packs = Packs(lease.location)
+        usable = [pack for pack in packs.places if pack not in doomed]
+        for pack in random.sample(usable, -(-len(usable) // VERIFIED_PARTS)):
+            packs.verify(pack)
+            lease.renew()
+        for pack in sorted(packs.troubles.keys() - doomed):
+            trouble = f"{lease.location.describe(pack)} {packs.troubles[pack]}"
+            report(f"{trouble}. This backup does not use it; older ones may need it")
+        sound = (packs.places[pack] for pack in reversed(usable) if pack not in packs.troubles)
+        self._stored = {place.name: None for place in chain.from_iterable(sound)}
+        self.new_bytes = 0
+
+    @property
+    def known(self) -> bytes:
+        """The parameter ``$known`` for BACKUP DATABASE."""
+        return b"".join(islice(self._stored, KNOWN_MAX))
+
+    def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
+        """Store the rows of BACKUP DATABASE. An older server sends a file that stands alone."""
+        location, rows = self._lease.location, iter(rows)
+        with damage_refused(location.describe(name)):
+            first = next(rows, b"")
+            rows = chain([first], rows)
+            head = read_backup_head(FileReader(*read_parts([first]), MAGIC))
+            if not isinstance(head, BlocksHead):
+                return location.receive(name, rows, progress)
+            file = list(take_blocks(read_in_order(self._shown(rows, progress)), self._take))
+            contents = read_contents(FileReader(*read_parts(file), MAGIC))
+        if any(name not in self._stored for one in contents.lists.values() for name in one.names):
+            raise BackupRefused("the server has not sent all blocks of the backup")
+        self._writer.flush()
+        self._lease.renew()
+        return location.receive(name, file, lambda done, size: None)
+
+    def _shown(self, rows: Iterable[bytes], progress: ShowProgress) -> Iterator[bytes]:
+        size = 0
+        for row in rows:
+            size += len(row)
+            progress(size, 0)
+            self._lease.renew()
+            yield row
+
+    def _take(self, block: PackedBlock) -> None:
+        if block.name not in self._stored:
+            block.unpack()
+            self._writer.add(block)
+            self._stored[block.name] = None
+            self.new_bytes += len(block.record)

@@ -1,0 +1,125 @@
+"""Leases: small files by which the programs that write to one folder of backups see each other.
+
+Each of them first writes what it intends to do, and then reads what the others intend. So of two
+that begin at once, at least one sees the other. Nobody waits:
+
+* A backup takes another name if its own is claimed, and does not rely on files that are doomed.
+* Pruning deletes nothing while another lease is alive.
+
+A lease outlives a crash by ``LIFE_SECONDS``. Its holder gives up after half of that time without a
+renewal, so the clocks of two hosts may differ by the other half. An empty lease has ended: that
+is how it is given up where files cannot be deleted.
+"""
+
+from __future__ import annotations
+
+import random
+import re
+import secrets
+import time
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from datetime import datetime, timedelta
+from math import inf
+
+import msgspec
+from msgspec import structs
+
+from rayft.actors.tools.backup.file_names import made_at, name_at
+from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.locations import Location
+
+__all__ = ["LIFE_SECONDS", "Lease"]
+
+LIFE_SECONDS = 3_600.0
+RENEW_SECONDS = 60.0
+_AHEAD_MAX = timedelta(minutes=1)
+_NAME = re.compile(r"rayft-[0-9a-f]{16}\.lease")
+
+
+class _Intent(msgspec.Struct, frozen=True):
+    time: float  # of the last renewal, in seconds since 1970
+    backup: str = ""  # the name of the backup that is being made
+    doomed: tuple[str, ...] = ()  # the files that are being deleted
+
+
+class Lease:
+    """This program's lease on a folder, for a ``with`` block. Methods raise ``BackupRefused``."""
+
+    def __init__(self, location: Location, clock: Callable[[], float] = time.time) -> None:
+        self.location = location
+        self._clock = clock
+        self._name = f"rayft-{secrets.token_hex(8)}.lease"
+        self._intent = _Intent(clock())
+
+    def __enter__(self) -> Lease:
+        self._announce(self._intent)
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        try:
+            self.location.remove(self._name)
+        except BackupRefused:
+            with suppress(BackupRefused):  # it expires
+                self.location.write(self._name, b"")
+
+    def renew(self) -> None:
+        """Keep the lease alive. Call this often, and before each step that relies on it."""
+        if self._clock() - self._intent.time >= RENEW_SECONDS:
+            self._announce(self._intent)
+
+    def claim_name(self, moment: datetime) -> str:
+        """A name for a backup of ``moment`` or just after it, which nobody else has or takes."""
+        # An earlier backup may have had to take a later name, and this one must sort behind it.
+        taken = map(made_at, self.location.names())
+        moment = max([moment, *(one for one in taken if one - moment < _AHEAD_MAX)])
+        while True:
+            name = name_at(moment)
+            self._announce(structs.replace(self._intent, backup=name))
+            if any(other.backup == name for other in self._others().values()):
+                moment += timedelta(seconds=random.randint(1, 3))  # noqa: S311
+            elif self.location.exists(name):
+                moment += timedelta(seconds=1)
+            else:
+                return name
+
+    def doom(self, names: Iterable[str]) -> None:
+        """Tell the backups that begin from now on not to rely on these files."""
+        self._announce(structs.replace(self._intent, doomed=tuple(names)))
+
+    def doomed_by_others(self) -> set[str]:
+        """The files that others may delete at any moment."""
+        return {name for other in self._others().values() for name in other.doomed}
+
+    def is_alone(self) -> bool:
+        """Whether no other lease is alive. Those that have expired are removed."""
+        others, oldest = self._others(), self._clock() - LIFE_SECONDS
+        expired = [name for name, other in others.items() if other.time < oldest]
+        for name in expired:
+            self.location.remove(name)
+        return len(expired) == len(others)
+
+    def _announce(self, intent: _Intent) -> None:
+        now = self._clock()
+        if now - self._intent.time > LIFE_SECONDS / 2:
+            raise BackupRefused(
+                f"the work in {self.location.describe()} stood still for more than "
+                f"{LIFE_SECONDS / 120:.0f} minutes, so others may have deleted what it relies on"
+            )
+        intent = structs.replace(intent, time=now)
+        self.location.write(self._name, msgspec.json.encode(intent))
+        self._intent = intent
+
+    def _others(self) -> dict[str, _Intent]:
+        location, others = self.location, {}
+        sizes = location.sizes()
+        for name in filter(_NAME.fullmatch, sizes.keys() - {self._name}):
+            try:
+                data = location.read(name) if sizes[name] else b""
+                others[name] = msgspec.json.decode(data, type=_Intent) if data else _Intent(-inf)
+            except msgspec.DecodeError:
+                raise BackupRefused(f"{location.describe(name)} is damaged. Delete it") from None
+            except BackupRefused:
+                if name in location.sizes():  # otherwise its holder has just ended
+                    raise
+        return others

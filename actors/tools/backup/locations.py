@@ -1,0 +1,147 @@
+"""Where backups are kept: a directory of this machine, or a folder at a URL (``remote.py``).
+
+A file gets its name only when it is whole, and a backup only after it was read back and checked.
+"""
+
+from __future__ import annotations
+
+import os
+import posixpath
+import stat
+from collections.abc import Iterable, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from pathlib import Path
+from typing import Protocol
+
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.database.storage.disk import make_directories, sync, sync_directory
+from rayft.actors.tools.backup.file_names import backup_names, log_names
+from rayft.actors.tools.backup.files import FILE_MODE, BackupRefused, ShowProgress, receive_backup
+from rayft.actors.tools.backup.remote import RemoteFolder
+
+__all__ = ["Location", "location_of", "resolve"]
+
+
+class Location(Protocol):
+    """A folder with backups. Threads may share it. All methods raise ``BackupRefused``."""
+
+    def describe(self, name: str = "") -> str:
+        """The folder, or a file in it, for messages: without any password."""
+
+    def names(self) -> list[str]:
+        """The names of the scheduled backups, the oldest first."""
+
+    def log_names(self) -> list[str]:
+        """The names of the log files, the oldest first."""
+
+    def sizes(self, folder: str = "") -> dict[str, int]:
+        """The size of each file here or in a subfolder, by its name relative to this folder."""
+
+    def exists(self, name: str) -> bool:
+        """Whether there is a file of that name."""
+
+    def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
+        """Write a backup, and check it. ``rows``: see ``receive_backup``."""
+
+    def local_copy(self, name: str) -> AbstractContextManager[Path]:
+        """Provide a backup as a file on this machine for the length of a ``with`` block."""
+
+    def write(self, name: str, data: bytes) -> None:
+        """Write a file whole, or not at all. It may replace one, or be in a new subfolder."""
+
+    def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
+        """Read a file, or at most ``size`` bytes of it from ``offset`` on."""
+
+    def remove(self, name: str) -> None:
+        """Delete a file, if it is there."""
+
+
+def location_of(text: str) -> Location:
+    """The folder at a path or URL. Raises ``BackupRefused``: the URL cannot be used."""
+    return RemoteFolder(text) if "://" in text else _Directory(Path(text).expanduser())
+
+
+def resolve(text: str) -> tuple[Location, str]:
+    """The folder that a user's path or URL means, and the file in it; no name: the folder itself.
+
+    What exists is taken for what it is, and a slash at the end means a folder. Otherwise a path
+    means a file, and so does a URL that ends with ``.backup``. Raises ``BackupRefused``.
+    """
+    if "://" in text:
+        return RemoteFolder(text).resolve()
+    path = Path(text).expanduser()
+    with _refusing(path):
+        if text.endswith("/") or path.is_dir():
+            return _Directory(path), ""
+    return _Directory(path.parent), path.name
+
+
+class _Directory:
+    def __init__(self, path: Path) -> None:
+        self._path = path
+
+    def describe(self, name: str = "") -> str:
+        return str(self._path / name)
+
+    def names(self) -> list[str]:
+        return backup_names(self._list())
+
+    def log_names(self) -> list[str]:
+        return log_names(self._list())
+
+    def _list(self) -> list[str]:
+        with _refusing(self._path):
+            self._path.mkdir(mode=0o700, parents=True, exist_ok=True)
+            return os.listdir(self._path)
+
+    def sizes(self, folder: str = "") -> dict[str, int]:
+        found = {}
+        with _refusing(self._path / folder), suppress(FileNotFoundError):
+            for path in (self._path / folder).iterdir():
+                with suppress(FileNotFoundError):  # another program has just removed it
+                    if stat.S_ISREG((status := path.stat()).st_mode):
+                        found[posixpath.join(folder, path.name)] = status.st_size
+        return found
+
+    def exists(self, name: str) -> bool:
+        with _refusing(self._path / name):
+            return (self._path / name).exists()
+
+    def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
+        return receive_backup(self._path / name, rows, progress)
+
+    def local_copy(self, name: str) -> AbstractContextManager[Path]:
+        return nullcontext(self._path / name)
+
+    def write(self, name: str, data: bytes) -> None:
+        path = self._path / name
+        temporary = path.with_name(f"{path.name}.part")
+        with _refusing(path):
+            make_directories(path.parent)
+            try:
+                flags = os.O_WRONLY | os.O_CREAT | os.O_TRUNC
+                with open(os.open(temporary, flags, FILE_MODE), "wb") as file:
+                    file.write(data)
+                    file.flush()
+                    sync(file.fileno())
+                os.replace(temporary, path)
+                sync_directory(path.parent)
+            finally:
+                temporary.unlink(missing_ok=True)
+
+    def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
+        with _refusing(self._path / name), (self._path / name).open("rb") as file:
+            file.seek(offset)
+            return file.read(-1 if size is None else size)
+
+    def remove(self, name: str) -> None:
+        with _refusing(self._path / name):
+            (self._path / name).unlink(missing_ok=True)
+
+
+@contextmanager
+def _refusing(path: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        raise BackupRefused(f"{path} cannot be used: {error.strerror or error}") from error

@@ -1,0 +1,319 @@
+"""The archive of the log beside the backups: how ``memgraph_ha backup --every`` keeps it.
+
+``LogArchiver`` asks the cluster's leader for the committed entries behind those that it has, and
+adds them to the newest log file. That file is written anew each time, until it is large enough or a
+backup is made; then another one begins. All servers have the same entries at the same indexes, so
+another leader, or another start of the command, goes on without a gap.
+
+A backup and the log behind it belong together. The backup is made at a server that has applied what
+is archived by then, and the next log file names it (``LogHead.backup``). If entries are gone before
+they were archived, the chain ends, and the next one begins with a new backup (``wants_backup``).
+A reset of a database asks for a backup, too: it replays only on one that is older than its state.
+So does a restore, which replays only on one from before its upload.
+
+Changes of users and roles are archived, since they hold denials. The hashes of passwords are
+blanked unless the schedule saves users.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from io import BytesIO
+
+from rayft.actors.database.auth.passwords import blank_hashes
+from rayft.actors.database.state_machine.committed_entries import CommandAssembler, whole_count
+from rayft.actors.database.state_machine.log_commands import (
+    is_about_users,
+    is_reset,
+    is_restore_end,
+)
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.database.storage.log_file import (
+    LogHead,
+    decode_entries,
+    encode_entries,
+    pack,
+    read_log_head,
+    write_log_file,
+)
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.actors.tools.backup.file_names import log_name_at, made_at
+from rayft.actors.tools.backup.files import HEAD_BYTES_MAX, BackupRefused
+from rayft.actors.tools.backup.locations import Location
+from rayft.graph.errors import CorruptionError
+
+__all__ = ["AnswerOfLog", "AskLog", "LogArchiver"]
+
+# A failure of the cluster and of the whole archive's host at once loses what is younger.
+INTERVAL_SECONDS = 10.0
+LAST_TURN_SECONDS_MAX = 5.0
+# Another file begins at this size: each one is written anew as it grows.
+FILE_BYTES = 1 * 2**20
+# What waits in memory to be written.
+WAITING_BYTES = 16 * 2**20
+SECTION_BYTES = 4 * 2**20
+
+
+@dataclass(frozen=True, slots=True)
+class AnswerOfLog:
+    """A row of ``BACKUP LOG``."""
+
+    cluster_id: str
+    begin: int
+    entries: bytes | None
+
+
+# (after, archived, archived_ms) to the answer; raises ``BackupRefused``.
+AskLog = Callable[[int, int, int], AnswerOfLog]
+
+
+class LogArchiver:
+    """Archives one cluster's log. ``report`` is called when it fails, and when it recovers."""
+
+    def __init__(
+        self,
+        location: Location,
+        ask: AskLog,
+        *,
+        report: Callable[[str], None],
+        with_passwords: bool = False,
+        now: Callable[[], datetime] = lambda: datetime.now(UTC),
+    ) -> None:
+        self._location = location
+        self._ask = ask
+        self._report = report
+        self._with_passwords = with_passwords
+        self._now = now
+        self._lock = threading.Lock()
+        self._stopped = threading.Event()
+        self._thread: threading.Thread | None = None
+        self._head: LogHead | None = None  # of the file that is being written
+        self._name = ""
+        self._sections: list[bytes] = []
+        self._fresh: list[Entry] = []  # not written yet
+        self._trouble = ""
+        self._latest_ms = 0  # when the last entry that is archived was proposed
+        # Whether the cluster has answered, and no chain has begun, since the last backup began.
+        self._connects = False
+        self._unconnected = False  # the newest backup is not part of the chain
+        self._reset_index = 0  # of the newest entry that has reset or restored a database
+        self.wants_backup = False  # nothing can be restored from this log before there is one
+
+    @property
+    def archived(self) -> int:
+        """The last log index that is archived; 0 before anything is."""
+        return self._head.last if self._head else 0
+
+    @property
+    def archived_until(self) -> float:
+        """When the last entry that is archived was proposed, in seconds since 1970."""
+        return self._latest_ms / 1000
+
+    def start(self, scope: Callable[[Callable[[], None]], None] = lambda run: run()) -> None:
+        """Start archiving in a thread until ``stop``. ``scope`` wraps the thread's work."""
+
+        def work() -> None:
+            while not self._stopped.wait(INTERVAL_SECONDS):
+                self.turn()
+            self.turn()  # what is there by now
+
+        self._thread = threading.Thread(target=scope, args=(work,), name="log-archive", daemon=True)
+        self._thread.start()
+
+    def stop(self) -> None:
+        """Archive the last entries and stop, without waiting long for a silent cluster."""
+        self._stopped.set()
+        if self._thread is not None:
+            self._thread.join(LAST_TURN_SECONDS_MAX)
+            if self._thread.is_alive():
+                self._report("the newest transactions are not archived: the next start does that")
+
+    def turn(self) -> None:
+        """Archive what is committed by now. A failure is reported once, and tried again."""
+        with self._lock:
+            try:
+                self._follow()
+            except Exception as error:  # the thread goes on, whatever it was
+                text = str(error).rstrip(".") or type(error).__name__
+                if text != self._trouble:
+                    self._report(f"the log is not archived at present: {text}")
+                self._trouble = text
+                return
+            if self._trouble:
+                self._report("the log is archived again")
+            self._trouble = ""
+            self.wants_backup |= self._unconnected or self._reset_index > self._written.backup_index
+
+    def before_backup(self) -> None:
+        """Find out which cluster answers now, so that no backup joins another cluster's log."""
+        self.turn()
+        with self._lock:
+            self._connects = not self._trouble
+
+    def backup_made(self, name: str, made: BackupHead) -> str:
+        """Let the log lead on from a new backup, made by a server that had applied ``archived``.
+
+        Returns the id of the log's cluster. It is empty if the log may not lead on from this
+        backup; another one is wanted then, as soon as the log is archived.
+        """
+        with self._lock:
+            self.wants_backup = False
+            self._unconnected = not self._connects
+            if self._head is None or self._unconnected:
+                return ""
+            try:
+                self._write()
+                # Servers say it in UTC.
+                created = datetime.fromisoformat(made.created).replace(tzinfo=UTC)
+                made_ms = int(created.timestamp() * 1000)
+                self._next_file(
+                    replace(self._head, backup=name, backup_index=made.index, backup_ms=made_ms)
+                )
+                self._write(even_if_empty=True)
+            except BackupRefused as error:  # the next file will say it
+                self._report(f"the log is not archived at present: {error}")
+            return self._written.cluster_id
+
+    # ----------------------------------------------------------------- following
+
+    def _follow(self) -> None:
+        if self._head is None:
+            self._resume()
+        self._write()  # what could not be written the last time
+        while True:
+            head = self._written
+            after = self._fresh[-1].index if self._fresh else head.last
+            answer = self._ask(after, head.last, self._latest_ms)
+            if answer.entries is None or answer.cluster_id != head.cluster_id:
+                self._write()
+                self._begin(answer)
+                continue
+            entries = list(decode_entries(answer.entries))
+            if entries and entries[0].index != after + 1:
+                raise CorruptionError(f"log entry {after + 1} was asked for, and another came")
+            self._fresh += entries
+            if not entries or sum(len(entry.data) for entry in self._fresh) >= WAITING_BYTES:
+                self._write()
+            if not entries:
+                return
+
+    @property
+    def _written(self) -> LogHead:
+        assert self._head is not None
+        return self._head
+
+    def _resume(self) -> None:
+        """Go on behind the newest log file, if there is one."""
+        names = self._location.log_names()
+        if not names:
+            self._begin(self._ask(-1, 0, 0))
+            return
+        try:
+            last = read_log_head(self._location.read(names[-1], HEAD_BYTES_MAX))
+        except CorruptionError as error:
+            raise BackupRefused(
+                f"{names[-1]} is damaged: {error.message}. Move it to another directory"
+            ) from error
+        self._name = names[-1]
+        self._latest_ms = last.latest_ms
+        self.wants_backup = not last.backup
+        self._next_file(last)
+
+    def _begin(self, answer: AnswerOfLog) -> None:
+        """Begin a new chain of log files at the log's current position."""
+        if self._head is not None:
+            since = datetime.fromtimestamp(self._latest_ms // 1000, UTC)
+            reason = (
+                "the address belongs to another cluster now"
+                if answer.cluster_id != self._head.cluster_id
+                else "the servers dropped a part of the log before it was archived"
+            )
+            self._report(
+                f"the archive of the log has a gap: {reason}. No moment between "
+                f"{since:%Y-%m-%d %H:%M:%S} UTC and the next backup can be restored. That backup "
+                "is made now"
+            )
+        self._fresh = []
+        self._connects, self._reset_index = False, 0
+        self._latest_ms = int(self._now().timestamp() * 1000)
+        self.wants_backup = True
+        self._next_file(LogHead(answer.cluster_id, answer.begin, answer.begin))
+
+    # ----------------------------------------------------------------- writing
+
+    def _next_file(self, last: LogHead) -> None:
+        """Begin the log file that follows the one with the head ``last``."""
+        now = self._now()
+        name = log_name_at(now, last.last + 1)
+        if name <= self._name:  # files are read in the order of their names
+            name = log_name_at(made_at(self._name) + timedelta(seconds=1), last.last + 1)
+        self._name = name
+        self._sections = []
+        self._head = replace(last, after=last.last, count=0, earliest_ms=0, latest_ms=0)
+
+    def _write(self, *, even_if_empty: bool = False) -> None:
+        """Write all whole commands that came. If that fails, they wait.
+
+        So the parts of a staged write set are in one file with their transaction.
+        """
+        end = whole_count(self._fresh)
+        if not end and not even_if_empty:
+            return
+        ready = self._fresh[:end] if self._with_passwords else _without_passwords(self._fresh[:end])
+        head = _with_entries(self._written, ready)
+        sections = self._sections + [pack(data) for data in _pieces(ready)]
+        self._location.write(self._name, write_log_file(head, sections))
+        self._head, self._sections, self._fresh = head, sections, self._fresh[end:]
+        self._latest_ms = max(self._latest_ms, head.latest_ms)
+        for command in CommandAssembler().of(ready):
+            if is_reset(command.payload) or is_restore_end(command.payload):
+                self._reset_index = command.index
+        if sum(map(len, sections)) >= FILE_BYTES:
+            self._next_file(head)
+
+
+def _without_passwords(entries: list[Entry]) -> list[Entry]:
+    """The entries of whole commands, with blank hashes. A hash may span two entries."""
+    entries, places = entries.copy(), []
+    for place, entry in enumerate(entries):
+        if entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND):
+            places.append(place)
+        if entry.kind in (EntryKind.COMMAND, EntryKind.NOOP):
+            if places and is_about_users(entries[places[0]].data):
+                data = BytesIO(blank_hashes(b"".join(entries[one].data for one in places)))
+                for one in places:
+                    entries[one] = entries[one]._replace(data=data.read(len(entries[one].data)))
+            places = []
+    return entries
+
+
+def _with_entries(head: LogHead, entries: list[Entry]) -> LogHead:
+    """The head of a log file after ``entries`` have been added to it."""
+    if not entries:
+        return head
+    times = [command.time_ms for command in CommandAssembler().of(entries) if command.time_ms]
+    known = [head.earliest_ms, head.latest_ms] if head.count else []
+    return replace(
+        head,
+        last=entries[-1].index,
+        count=head.count + len(times),
+        earliest_ms=min(times + known, default=0),
+        latest_ms=max(times + known, default=0),
+    )
+
+
+def _pieces(entries: list[Entry]) -> list[bytes]:
+    """Encode entries in pieces that each fit one section of a log file."""
+    pieces: list[bytes] = []
+    start = size = 0
+    for number, entry in enumerate(entries):
+        size += len(entry.data)
+        if size >= SECTION_BYTES:
+            pieces.append(encode_entries(entries[start : number + 1]))
+            start, size = number + 1, 0
+    if start < len(entries):
+        pieces.append(encode_entries(entries[start:]))
+    return pieces

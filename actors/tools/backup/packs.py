@@ -1,0 +1,242 @@
+"""The blocks that the backups in one folder share::
+
+    rayft-20261224T060000Z.backup                     lists the blocks of each graph by name
+    blocks/20261224T060001.123456-5f5580e9.pack       records (``storage/packed_blocks.py``)
+    blocks/20261224T060001.123456-5f5580e9.index      the name and the length of each of them
+
+These files never change. A backup does not say where a block lies, so pruning can move blocks
+without touching a backup. An index is written after its pack and deleted before it, so an index
+without a pack shows that the pack was lost. A pack without a sound index is read instead.
+
+A block may be in several packs. The newest sound copy counts.
+"""
+
+from __future__ import annotations
+
+import re
+import secrets
+import struct
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from datetime import UTC, datetime
+from typing import NamedTuple
+
+from rayft.actors.database.storage.packed_blocks import PackedBlock, split_records
+from rayft.actors.database.storage.snapshot_file import FileReader, file_pieces, read_parts
+from rayft.actors.tools.backup.catalog import READS_AT_ONCE
+from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.locations import Location
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import NAME_BYTES
+
+__all__ = ["FOLDER", "PACK_BYTES", "PackWriter", "Packs", "Place", "index_of"]
+
+FOLDER = "blocks"
+PACK_BYTES = 32 * 2**20
+# Blocks are fetched by one request if they span at most so many bytes, with gaps up to this size.
+_READ_BYTES_MAX = 8 * 2**20
+_GAP_BYTES_MAX = 256 * 1024
+
+_INDEX_MAGIC = b"RFTINDX1"
+_ENTRY = struct.Struct(f"<{NAME_BYTES}sQ")
+_FILE = re.compile(rf"({FOLDER}/\d{{8}}T\d{{6}}\.\d{{6}}-[0-9a-f]{{8}})\.(pack|index)(\.part)?")
+
+
+class Place(NamedTuple):
+    """Where the record of a block lies."""
+
+    pack: str
+    offset: int
+    length: int
+    name: bytes
+
+
+def index_of(pack: str) -> str:
+    """The name of a pack's index."""
+    return pack.removesuffix(".pack") + ".index"
+
+
+class Packs:
+    """Finds and reads the blocks in a location. Raises ``BackupRefused``."""
+
+    def __init__(self, location: Location) -> None:
+        self._location = location
+        self.places: dict[str, list[Place]] = {}  # by pack, the oldest first
+        self.troubles: dict[str, str] = {}  # what is known to be wrong with a pack
+        self.unfinished: list[str] = []  # files that are being written, or were at a crash
+        self._copies: dict[bytes, list[Place]] = {}  # the best first
+        self._sizes: dict[str, int] = {}
+        self._list()
+
+    def _list(self) -> None:
+        sizes = self._sizes = self._location.sizes(FOLDER)
+        own = [match for name in sizes if (match := _FILE.fullmatch(name))]
+        self.unfinished = [match[0] for match in own if match[3]]
+        packs = sorted({f"{match[1]}.pack" for match in own if not match[3]})
+        with ThreadPoolExecutor(READS_AT_ONCE) as pool:
+            indexes = list(pool.map(self._read_index, packs))
+        self.places, self.troubles = {}, {}
+        for pack, entries in zip(packs, indexes, strict=True):
+            self.places[pack], offset = [], 0
+            for name, length in self._scan(pack) if entries is None else entries:
+                self.places[pack].append(Place(pack, offset, length, name))
+                offset += length
+            if pack not in sizes:
+                self.troubles[pack] = "is missing"
+            elif offset != sizes[pack]:
+                self.troubles[pack] = "is damaged"
+        self._copies = {}
+        for pack in sorted(packs, key=lambda one: (one not in self.troubles, one), reverse=True):
+            for place in self.places[pack]:
+                self._copies.setdefault(place.name, []).append(place)
+
+    def _read_index(self, pack: str) -> list[tuple[bytes, int]] | None:
+        """The entries of a pack's index; None if it is missing or damaged."""
+        data = self._read_whole(index_of(pack))
+        try:
+            reader = FileReader(*read_parts([data]), _INDEX_MAGIC)
+            reader.head()
+            return list(_ENTRY.iter_unpack(b"".join(reader.stream())))
+        except (CorruptionError, struct.error):
+            return None
+
+    def _scan(self, pack: str) -> list[tuple[bytes, int]]:
+        try:
+            return [(one.name, len(one.record)) for one in split_records(self._read_whole(pack))]
+        except CorruptionError:
+            return []
+
+    def _read_whole(self, name: str) -> bytes:
+        """A file's bytes; none if it is missing, or was pruned since the folder was listed."""
+        try:
+            return self._location.read(name) if name in self._sizes else b""
+        except BackupRefused:
+            if name in self._location.sizes(FOLDER):
+                raise
+            return b""
+
+    def copies(self, name: bytes) -> Sequence[Place]:
+        """The places of a block, the one that counts first."""
+        return self._copies.get(name, ())
+
+    def verify(self, pack: str) -> None:
+        """Read a pack, and enter it into ``troubles`` unless all its blocks are sound."""
+        data = self._read_whole(pack)
+        if not all(_sound(place, data, 0) for place in self.places[pack]):
+            self.troubles.setdefault(pack, "is damaged")
+
+    def require(self, names: Iterable[bytes], backup: str) -> None:
+        """Raise unless the files with these blocks of ``backup`` are there. None is read."""
+        for name in names:
+            if not any(place.pack in self._sizes for place in self.copies(name)):
+                raise self._lost(name, backup)
+
+    def read(self, names: Iterable[bytes], backup: str) -> Iterator[PackedBlock]:
+        """Yield these blocks of ``backup``, verified, in the order in which they lie."""
+        names = list(names)
+        self.require(names, backup)
+        for place, block in self.read_places(self.copies(name)[0] for name in names):
+            yield block or self._read_any_copy(place.name, backup)
+
+    def read_places(self, places: Iterable[Place]) -> Iterator[tuple[Place, PackedBlock | None]]:
+        """Yield each place with its block, or with None if that cannot be read or is damaged."""
+        for run in _runs(sorted(places)):
+            start, end, data = run[0].offset, run[-1].offset + run[-1].length, b""
+            with suppress(BackupRefused):
+                data = self._location.read(run[0].pack, end - start, start)
+            yield from ((place, _sound(place, data, start)) for place in run)
+
+    def _read_any_copy(self, name: bytes, backup: str) -> PackedBlock:
+        for may_list in (True, False):
+            for _, block in self.read_places(self.copies(name)):
+                if block is not None:
+                    return block
+            if may_list:  # pruning may have moved the block
+                self._list()
+        for place in self.copies(name):
+            if place.pack in self._sizes:  # raises the reason if the file cannot be read
+                self._location.read(place.pack, 1)
+        raise self._lost(name, backup)
+
+    def _lost(self, name: bytes, backup: str) -> BackupRefused:
+        """The error for a block of which no copy can be read."""
+        describe = self._location.describe
+        if copies := self.copies(name):
+            pack = copies[0].pack
+            remedy = "Move that file away" if pack in self._sizes else "Put that file back"
+            text = f"{describe(pack)} {self.troubles.get(pack, 'is damaged')}. {remedy}"
+            text += ", and" if pack in self._sizes else ", or"
+            text += " make a new backup, which stores its blocks again"
+        elif self.places:
+            damaged = [pack for pack in self.troubles if not self.places[pack]]
+            text = f"no file in {describe(FOLDER)} has its block {name.hex()}"
+            text += f", and {describe(damaged[0])} is damaged" if damaged else ""
+        else:
+            text = (
+                f"its data belongs in {describe(FOLDER)}, and there is none. Copy the folder "
+                f"'{FOLDER}' along with a backup, or make one file that stands alone with "
+                "`memgraph_ha backup FILE --from BACKUP`"
+            )
+        return BackupRefused(f"{backup} is not complete: {text}")
+
+
+def _runs(places: Sequence[Place]) -> Iterator[list[Place]]:
+    """Group sorted places into those that one request fetches."""
+    run: list[Place] = []
+    for place in places:
+        if run and (
+            place.pack != run[0].pack
+            or place.offset + place.length - run[0].offset > _READ_BYTES_MAX
+            or place.offset - run[-1].offset - run[-1].length > _GAP_BYTES_MAX
+        ):
+            yield run
+            run = []
+        run.append(place)
+    if run:
+        yield run
+
+
+def _sound(place: Place, data: bytes, start: int) -> PackedBlock | None:
+    """The block at a place if it is sound. ``data`` are the pack's bytes from ``start`` on."""
+    with suppress(CorruptionError):
+        offset = place.offset - start
+        for block in split_records(data[offset : offset + place.length]):
+            if block.name == place.name:
+                block.unpack()
+                return block
+    return None
+
+
+class PackWriter:
+    """Writes blocks to new packs, each of which is read back. Raises ``BackupRefused``.
+
+    ``renew`` is called before each pack is written.
+    """
+
+    def __init__(self, location: Location, renew: Callable[[], None]) -> None:
+        self._location = location
+        self._renew = renew
+        self._data = bytearray()
+        self._entries: list[bytes] = []
+
+    def add(self, block: PackedBlock) -> None:
+        """Take a verified block. It is not stored before ``flush``."""
+        self._data += block.record
+        self._entries.append(_ENTRY.pack(block.name, len(block.record)))
+        if len(self._data) >= PACK_BYTES:
+            self.flush()
+
+    def flush(self) -> None:
+        if not self._data:
+            return
+        self._renew()
+        location, data = self._location, bytes(self._data)
+        pack = f"{FOLDER}/{datetime.now(UTC):%Y%m%dT%H%M%S.%f}-{secrets.token_hex(4)}.pack"
+        index = b"".join(file_pieces(_INDEX_MAGIC, {}, [b"".join(self._entries)]))
+        self._data, self._entries = bytearray(), []
+        location.write(pack, data)
+        if location.read(pack) != data:
+            location.remove(pack)
+            raise BackupRefused(f"{location.describe(pack)} is not what was written")
+        location.write(index_of(pack), index)

@@ -1,0 +1,113 @@
+"""Frees the space of the blocks that no backup in a folder needs any more.
+
+A pack is *doomed* if too little of it is needed, or if it is one of many small ones. The blocks
+that are needed are first copied to a new pack. So the packs take at most a third more than the
+backups need, and a crash at any point leaves only copies that the next pruning removes.
+
+A backup that is being made has no file yet that says what it needs. So nothing is deleted while
+another lease is alive, or if a backup has come since the needs were read (``leases.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from rayft.actors.database.storage.backup_file import (
+    MAGIC,
+    BlocksHead,
+    read_backup_head,
+    read_contents,
+)
+from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
+from rayft.actors.tools.backup.file_names import backup_names
+from rayft.actors.tools.backup.files import HEAD_BYTES_MAX, damage_refused
+from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.locations import Location
+from rayft.actors.tools.backup.packs import FOLDER, PACK_BYTES, Packs, PackWriter, index_of
+
+__all__ = ["prune"]
+
+NEEDED_PART_MIN = 0.75
+SMALL_BYTES = PACK_BYTES // 4
+SMALL_PACKS_MAX = 8
+
+
+def prune(lease: Lease) -> bool:
+    """Prune the folder of a lease. Returns False if that was put off because others work there.
+
+    Raises ``BackupRefused``, also if a backup cannot be read: nobody knows what that one needs.
+    """
+    location = lease.location
+    if not location.sizes(FOLDER):
+        return True
+    if not lease.is_alone():
+        return False
+    backups = _backup_files(location)
+    needed: set[bytes] = set()
+    for name in backups:
+        needed.update(_needs(location, name))
+        lease.renew()
+    packs = Packs(location)
+    doomed = _empty(packs, _chosen(packs, needed), needed, lease)
+    if not doomed and not packs.unfinished:
+        return True
+    lease.doom(doomed)
+    if not lease.is_alone() or not _backup_files(location) <= backups:
+        return False
+    for name in (*packs.unfinished, *map(index_of, doomed), *doomed):
+        lease.renew()
+        location.remove(name)
+    return True
+
+
+def _backup_files(location: Location) -> set[str]:
+    """The files that may be backups. A user may have renamed one to keep it."""
+    filled = (name for name, size in location.sizes().items() if size)
+    return {name for name in filled if ".backup" in name and not name.endswith(".part")}
+
+
+def _needs(location: Location, name: str) -> Iterable[bytes]:
+    def reader(data: bytes) -> FileReader:
+        return FileReader(*read_parts([data]), MAGIC)
+
+    start = location.read(name, HEAD_BYTES_MAX)
+    if not start.startswith(MAGIC) and not backup_names([name]):
+        return ()
+    with damage_refused(location.describe(name)):
+        if not isinstance(read_backup_head(reader(start)), BlocksHead):
+            return ()
+        lists = read_contents(reader(location.read(name))).lists
+    return (block for graph in lists.values() for block in graph.names)
+
+
+def _chosen(packs: Packs, needed: Collection[bytes]) -> list[str]:
+    """The packs that are worth emptying."""
+    chosen, small = [], []
+    for pack, places in packs.places.items():
+        size = sum(place.length for place in places)
+        counting = (place for place in places if packs.copies(place.name)[0] is place)
+        used = sum(place.length for place in counting if place.name in needed)
+        if not places:  # it is damaged, and its index is lost: it may have what is missing
+            chosen += [pack] if all(map(packs.copies, needed)) else []
+        elif used < NEEDED_PART_MIN * size:
+            chosen.append(pack)
+        elif size < SMALL_BYTES:
+            small.append(pack)
+    return chosen + (small if len(small) > SMALL_PACKS_MAX else [])
+
+
+def _empty(packs: Packs, chosen: list[str], needed: Collection[bytes], lease: Lease) -> list[str]:
+    """Give the needed blocks of the chosen packs a sound copy elsewhere; return the empty packs."""
+    own = {place for pack in chosen for place in packs.places[pack] if place.name in needed}
+    unsafe = {place.name for place in own}
+    others = {copy for name in unsafe for copy in packs.copies(name) if copy.pack not in chosen}
+    writer = PackWriter(lease.location, lease.renew)
+    for places in (others, own):
+        for place, block in packs.read_places([one for one in places if one.name in unsafe]):
+            lease.renew()
+            if block is not None and place.name in unsafe:
+                unsafe.remove(place.name)
+                if places is own:
+                    writer.add(block)
+    writer.flush()
+    return sorted(set(chosen) - {place.pack for place in own if place.name in unsafe})

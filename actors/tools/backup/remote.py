@@ -1,0 +1,337 @@
+"""A folder of backups at a URL, reached by fsspec. There are two kinds of storage.
+
+An *object store* (S3, GCS, Azure) has no folders, replaces an object atomically, and has a client
+that threads may share and that reconnects by itself. Asking it for a folder would create a bucket.
+It renames by copying and deleting, and a policy may forbid deleting. So nothing is renamed there.
+A backup that replaces another is checked under another name, and then copied.
+
+A *file server* (SFTP, FTP) needs its folders made, and overwrites a file in place, so a file is
+written under another name and renamed. Its connection serves one thread at a time, and is dead for
+good after any failure.
+"""
+
+from __future__ import annotations
+
+import copy
+import logging
+import posixpath
+import re
+import threading
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from io import BytesIO
+from pathlib import Path
+from typing import Any, TypeVar
+from urllib.parse import unquote
+
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.tools.backup.file_names import backup_names, log_names
+from rayft.actors.tools.backup.files import (
+    FILE_MODE,
+    BackupRefused,
+    ShowProgress,
+    inspect_file,
+    receive_backup,
+    temporary_file,
+)
+
+__all__ = ["RemoteFolder"]
+
+# Fewer than the ten logins that OpenSSH lets begin at a time.
+CONNECTIONS_MAX = 4
+# paramiko would wait without end.
+SFTP_CONNECT_SECONDS_MAX = 20.0
+SFTP_ANSWER_SECONDS_MAX = 60.0
+
+_SFTP_SCHEMES = ("sftp", "ssh")
+# The packages that each scheme needs.
+_PACKAGES = {
+    "s3": "s3fs",
+    "s3a": "s3fs",
+    **dict.fromkeys(_SFTP_SCHEMES, "fsspec paramiko"),
+}
+_PASSWORD = re.compile(r"(://[^:/]*):(.*)@", re.DOTALL)
+
+# What paramiko logs, with a traceback, it also raises.
+logging.getLogger("paramiko").addHandler(logging.NullHandler())
+
+T = TypeVar("T")
+
+
+class RemoteFolder:
+    """A ``Location`` at a URL. A backup goes through a local temporary file."""
+
+    def __init__(self, url: str) -> None:
+        self._connections = _Connections(url)
+        self._is_folder = url.endswith("/")
+        # A query may hold a signature.
+        self._shown = _PASSWORD.sub(r"\1:***@", url).partition("?")[0].rstrip("/")
+        self._path = self._connections.path
+
+    def resolve(self) -> tuple[RemoteFolder, str]:
+        """This folder and no name; or, if the URL means a file, its folder and its name."""
+        path, slash, name = self._path.rpartition("/")
+        if self._is_folder or not slash or not name:
+            return self, ""
+        kind = self._call("", lambda files: _kind(files, self._path))
+        if kind == "directory" or (not kind and not name.endswith(".backup")):
+            return self, ""
+        parent = copy.copy(self)
+        parent._path, parent._shown = path, self._shown.rpartition("/")[0]
+        return parent, name
+
+    def describe(self, name: str = "") -> str:
+        return f"{self._shown}/{name}" if name else self._shown
+
+    def names(self) -> list[str]:
+        return backup_names(self.sizes())
+
+    def log_names(self) -> list[str]:
+        return log_names(self.sizes())
+
+    def sizes(self, folder: str = "") -> dict[str, int]:
+        path = f"{self._path}/{folder}" if folder else self._path or "/"
+        return {
+            posixpath.join(folder, entry["name"].rpartition("/")[2]): int(entry["size"] or 0)
+            for entry in self._call(folder, partial(self._list, path))
+            if entry["type"] != "directory"
+        }
+
+    def _list(self, path: str, files: Any) -> list[dict[str, Any]]:
+        files.invalidate_cache()
+        try:
+            return list(files.ls(path, detail=True))
+        except FileNotFoundError as error:
+            if (
+                getattr(error.__cause__, "response", {}).get("Error", {}).get("Code")
+                == "NoSuchBucket"
+            ):
+                raise
+            return []  # the first file makes the folder
+
+    def exists(self, name: str) -> bool:
+        return bool(self._call(name, lambda files: _kind(files, f"{self._path}/{name}")))
+
+    def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
+        with temporary_file() as local:
+            head = receive_backup(local, rows, progress)
+
+            def upload(files: Any) -> None:
+                with self._staged(files, name) as part:
+                    files.put_file(str(local), part)
+                    size = files.info(part)["size"]
+                    with files.open(part, "rb") as file:
+                        if inspect_file(file, size, self.describe(name)) != head:
+                            raise BackupRefused(f"{self.describe(name)} is not what was written")
+
+            self._call(name, upload)
+        return head
+
+    @contextmanager
+    def local_copy(self, name: str) -> Iterator[Path]:
+        with temporary_file() as local:
+            self._call(name, lambda files: files.get_file(f"{self._path}/{name}", str(local)))
+            yield local
+
+    def write(self, name: str, data: bytes) -> None:
+        def upload(files: Any) -> None:
+            if _is_object_store(files):
+                files.pipe_file(f"{self._path}/{name}", data)
+                return
+            with self._staged(files, name) as part:
+                if self._connections.is_sftp:  # it does not wait for each piece's answer
+                    files.ftp.putfo(BytesIO(data), part)
+                else:
+                    files.pipe_file(part, data)
+
+        self._call(name, upload)
+
+    def read(self, name: str, size: int | None = None, offset: int = 0) -> bytes:
+        path, end = f"{self._path}/{name}", None if size is None else offset + size
+        if self._connections.is_sftp:
+            return self._call(name, partial(_read_ahead, path, offset, end))
+        return self._call(name, partial(_read_range, path, offset, end))
+
+    def remove(self, name: str) -> None:
+        def delete(files: Any) -> None:
+            with suppress(FileNotFoundError):
+                files.rm_file(f"{self._path}/{name}")
+
+        self._call(name, delete)
+
+    @contextmanager
+    def _staged(self, files: Any, name: str) -> Iterator[str]:
+        """A path to write to, which gets the name if the block ends well."""
+        final = f"{self._path}/{name}"
+        part = f"{final}.part"
+        if _is_object_store(files) and _may_exist(files, final):
+            try:
+                yield part
+                files.cp_file(part, final)
+            finally:
+                with suppress(Exception):  # a policy may forbid it
+                    files.rm_file(part)
+            return
+        if _is_object_store(files):
+            try:
+                yield final
+            except BackupRefused:  # it was read back, and is damaged
+                with suppress(Exception):
+                    files.rm_file(final)
+                raise
+            return
+        files.makedirs(final.rpartition("/")[0] or "/", exist_ok=True)
+        try:
+            if self._connections.is_sftp:  # only the owner may read it, as on this machine
+                with files.ftp.open(part, "wb") as file, suppress(OSError):  # some know no modes
+                    file.chmod(FILE_MODE)
+            yield part
+            files.mv(part, final)
+        except BaseException as error:
+            if not isinstance(error, TimeoutError):
+                with suppress(Exception):  # the first error is the one to show
+                    files.rm_file(part)
+            raise
+
+    def _call(self, name: str, action: Callable[[Any], T]) -> T:
+        """Run ``action`` with a file system of fsspec. Each library has errors of its own."""
+        try:
+            return self._connections.call(action)
+        except BackupRefused:
+            raise
+        except Exception as error:
+            reason = self._connections.reason(error)
+            raise BackupRefused(f"{self.describe(name)} cannot be used: {reason}") from None
+
+
+class _Connections:
+    """The file systems of fsspec for one URL. They are made when they are needed."""
+
+    def __init__(self, url: str) -> None:
+        self._scheme = url.partition("://")[0]
+        self.is_sftp = self._scheme in _SFTP_SCHEMES
+        password = _PASSWORD.search(url)
+        self._password = password[2] if password else ""
+        if set(self._password) & set("/?#"):
+            raise BackupRefused("write / ? and # in the password of a URL as %2F, %3F and %23")
+        self._url = url
+        self._lock = threading.Lock()
+        self._slots = threading.BoundedSemaphore(CONNECTIONS_MAX)
+        self._idle: list[Any] = []
+        self._shared: Any = None  # of an object store
+        self._options: dict[str, Any] = {"skip_instance_cache": True}
+        if self.is_sftp:
+            limits = ("timeout", "banner_timeout", "auth_timeout")
+            self._options |= dict.fromkeys(limits, SFTP_CONNECT_SECONDS_MAX)
+            if self._password:
+                self._options["password"] = unquote(self._password)
+                self._url = _PASSWORD.sub(r"\1@", url)
+        self.path = self._read_path()
+
+    def _read_path(self) -> str:
+        """The path in the URL, found without connecting. Raises ``BackupRefused``."""
+        remedy = f"pip install {_PACKAGES.get(self._scheme, 'fsspec')}"
+        try:
+            from fsspec.core import strip_protocol
+        except ImportError:
+            raise BackupRefused(f"{self._scheme}:// needs the package fsspec: {remedy}") from None
+        try:
+            return str(strip_protocol(self._url)).rstrip("/")
+        except ImportError as error:
+            raise BackupRefused(
+                f"{self._scheme}:// needs one more package: {error} ({remedy})"
+            ) from None
+        except ValueError as error:
+            raise BackupRefused(f"the URL cannot be used: {self.reason(error)}") from None
+
+    def call(self, action: Callable[[Any], T]) -> T:
+        """Run ``action``; once more, on a new connection, if an old one fails."""
+        if self._shared is not None:
+            return action(self._shared)
+        with self._slots:
+            with self._lock:
+                files = self._idle.pop() if self._idle else None
+            if files is not None:
+                try:
+                    return self._use(files, action)
+                except (BackupRefused, FileNotFoundError, PermissionError):
+                    raise
+                except Exception:  # noqa: S110  # the server may have closed it while it was idle
+                    pass
+            files = self._connect()
+            if _is_object_store(files):
+                self._shared = files
+                return action(files)
+            return self._use(files, action)
+
+    def _use(self, files: Any, action: Callable[[Any], T]) -> T:
+        try:
+            result = action(files)
+        except BaseException:
+            if self.is_sftp:
+                files.client.close()
+            raise
+        with self._lock:
+            self._idle.append(files)
+        return result
+
+    def _connect(self) -> Any:
+        from fsspec.core import url_to_fs
+
+        files, _ = url_to_fs(self._url, **self._options)
+        if self.is_sftp:
+            files.ftp.get_channel().settimeout(SFTP_ANSWER_SECONDS_MAX)
+        return files
+
+    def reason(self, error: Exception) -> str:
+        """The text of a library's error, which may repeat the URL."""
+        silent = "no answer in time" if isinstance(error, TimeoutError) else type(error).__name__
+        text = getattr(error, "strerror", None) or str(error) or silent
+        return text.replace(f":{self._password}@", ":***@").rstrip(".")
+
+
+def _read_range(path: str, start: int, end: int | None, files: Any) -> bytes:
+    """Read a part of a file. Object stores refuse a range behind the end, as of an empty object."""
+    try:
+        return bytes(files.cat_file(path, start=start, end=end))
+    except OSError:
+        files.invalidate_cache()
+        if files.size(path) > start:
+            raise
+        return b""
+
+
+def _read_ahead(path: str, start: int, end: int | None, files: Any) -> bytes:
+    """Read a part of a file by SFTP. fsspec would wait for one small piece after the other."""
+    with files.ftp.open(path, "rb") as file:
+        size = files.ftp.stat(path).st_size
+        end = size if end is None else min(end, size)
+        file.seek(start)
+        file.prefetch(end)
+        step = file.MAX_REQUEST_SIZE
+        return b"".join(file.read(min(step, end - at)) for at in range(start, end, step))
+
+
+def _is_object_store(files: Any) -> bool:
+    """fsspec's clients of object stores are its asynchronous ones."""
+    return bool(files.async_impl)
+
+
+def _may_exist(files: Any, path: str) -> bool:
+    """False only if the store says that nothing is there."""
+    files.invalidate_cache()
+    try:
+        with suppress(PermissionError):
+            files.info(path)
+    except FileNotFoundError:
+        return False
+    return True
+
+
+def _kind(files: Any, path: str) -> str:
+    """Either "file" or "directory"; empty if nothing is known to be there."""
+    try:
+        return str(files.info(path)["type"])
+    except (FileNotFoundError, PermissionError):  # a policy may allow only what is below a folder
+        return ""

@@ -1,0 +1,83 @@
+"""Reads a cluster's directory of databases as a client, and writes statements that change it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
+
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
+from rayft.graph.storage.cdc.change_log import MODES, OFF
+
+__all__ = [
+    "SET_FALLBACK",
+    "Run",
+    "alias_statement",
+    "listed",
+    "read_directory",
+    "setting_statements",
+]
+
+# Runs a statement with parameters in a database, and returns its rows.
+Run = Callable[[str, str, dict[str, Any]], Sequence[Any]]
+
+SET_FALLBACK: Final = "ALTER DATABASE neo4j SET OPTION fallback true"
+NAMES_SHOWN_MAX: Final = 10
+
+
+def read_directory(run: Run) -> Directory:
+    """The databases that SHOW DATABASES lists. Their numbers are not those of the servers.
+
+    ``run`` must return records with keys. Earlier releases lack some of the columns.
+    """
+    rows = {row["name"]: row for row in run(SYSTEM_DATABASE, "SHOW DATABASES YIELD *", {})}
+    rows.pop(SYSTEM_DATABASE, None)
+    records, inherited = [], False
+    for number, (name, row) in enumerate(rows.items()):
+        options = row.get("options") or {}
+        inherited = inherited or bool(options.get("fallback"))
+        record = DatabaseRecord(
+            number=number,
+            name=name,
+            uuid=row.get("databaseID") or "",
+            aliases=tuple(row["aliases"]),
+            online=row["requestedStatus"] == "online",
+            read_only=row["access"] == "read-only",
+            language=25 if row.get("defaultLanguage") == "CYPHER 25" else 5,
+            memory_bytes_max=options.get("memoryLimit", 0),
+            past_seconds=options.get("pastRetention", 0),
+            past_bytes_max=options.get("pastLimit", 0),
+            capture=options.get("txLogEnrichment", OFF),
+        )
+        records.append(record)
+    return Directory(records, len(records), inherited)
+
+
+def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Iterator[str]:
+    """The statements that give the database ``$name`` other settings, apart from its aliases."""
+    if wanted.language != present.language:
+        yield f"ALTER DATABASE $name SET DEFAULT LANGUAGE CYPHER {wanted.language:d}"
+    for option, has, wants in (
+        ("memoryLimit", present.memory_bytes_max, wanted.memory_bytes_max),
+        ("pastRetention", present.past_seconds, wanted.past_seconds),
+        ("pastLimit", present.past_bytes_max, wanted.past_bytes_max),
+    ):
+        if wants != has:
+            change = f"SET OPTION {option} {wants:d}" if wants else f"REMOVE OPTION {option}"
+            yield f"ALTER DATABASE $name {change}"
+    if present.capture == OFF and wanted.capture in set(MODES) - {OFF}:  # a consumer may need it
+        yield f"ALTER DATABASE $name SET OPTION txLogEnrichment '{wanted.capture}'"
+    if wanted.read_only != present.read_only:
+        yield f"ALTER DATABASE $name SET ACCESS READ {'ONLY' if wanted.read_only else 'WRITE'}"
+    if wanted.online != present.online:
+        yield f"{'START' if wanted.online else 'STOP'} DATABASE $name"
+
+
+def alias_statement(present: Directory, alias: str) -> str:
+    """The statement that makes ``$alias`` stand for ``$name``. To replace an alias takes longer."""
+    return f"CREATE {'OR REPLACE ' if present.named(alias) else ''}ALIAS $alias FOR DATABASE $name"
+
+
+def listed(names: Sequence[str]) -> str:
+    """Some names for a message, and how many more there are."""
+    more = len(names) - NAMES_SHOWN_MAX
+    return ", ".join(names[:NAMES_SHOWN_MAX]) + (f" and {more:,} more" if more > 0 else "")

@@ -1,0 +1,107 @@
+"""The state machine that applies an archived log to a backup, and writes the result as a backup.
+
+It keeps branches only on request. A branch that begins in a state from before the backup cannot be
+rebuilt; it is left out and named, so that it does not stand in the way of the databases.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import UTC, datetime
+
+from msgspec import structs
+
+from rayft.actors.base import formats
+from rayft.actors.database.auth.saved_access import decode_access, encode_access
+from rayft.actors.database.databases.directory import (
+    FIRST,
+    DatabaseRecord,
+    Directory,
+    DirectoryChange,
+)
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.backup_file import (
+    DatabasesHead,
+    LogPlace,
+    write_databases,
+    write_graph,
+)
+from rayft.actors.database.storage.backup_manifest import graph_records
+from rayft.actors.raft.messages import Entry
+from rayft.actors.tools.backup.saved import SavedBackup
+from rayft.actors.tools.backup.scratch import Scratch
+from rayft.graph.storage.store import Root
+
+__all__ = ["ReplayedBackup"]
+
+
+class ReplayedBackup(Replica):
+    """The databases of a backup, loaded into ``scratch``. Raises ``BackupRefused``."""
+
+    has_branches = False
+
+    def __init__(self, backup: SavedBackup, scratch: Scratch, *, branches: bool) -> None:
+        super().__init__()
+        self._contents = contents = backup.contents
+        self._scratch = scratch
+        manifest, directory = contents.manifest, contents.directory
+        self._keeps_branches = bool(branches and manifest and manifest.holds.branches)
+        self.omitted_branches: dict[int, str] = {}  # of those that the log creates, by number
+        records = graph_records(directory, manifest if branches else None)
+        roots = backup.load(scratch, {record.number for record in records})
+        if isinstance(contents.head, DatabasesHead):
+            self.format = formats.BACKUP_MANIFESTS if manifest else formats.DATABASES
+        else:
+            root = roots[FIRST.number]
+            records = [structs.replace(FIRST, uuid=root.database, capture=root.changes.mode)]
+        listed = sorted((one for one in records if one.number >= 0), key=lambda one: one.number)
+        self.databases.restore(Directory(listed, directory.next_number, directory.inherited), roots)
+        scratch.graphs = {}
+        if manifest:
+            self.users = decode_access(manifest.access)
+        self.applied_index = contents.head.index
+        self.begin_pasts()  # a reset in the log names an earlier state
+
+    def replay(self, entry: Entry) -> None:
+        """Apply the next entry. Raises ``GraphError``."""
+        self.apply(entry)
+        if self._scratch.is_due(len(entry.data)):
+            heads = {one.record.number: one.head for one in self.databases.open}
+            kept = self.pasts.shelf.changes.items()
+            self._scratch.store(heads | {n: root for n, root in kept if isinstance(root, Root)})
+
+    def _without_missing_branches(self, change: DirectoryChange) -> DirectoryChange:
+        known = super()._without_missing_branches(change)
+        if not self._keeps_branches:
+            return known
+        omitted = self.omitted_branches
+        for number in change.dropped:
+            omitted.pop(number, None)
+        for record in change.stored:
+            past = None if record.parent is None else self.pasts.get(record.parent)
+            is_too_early = change.as_of and (past is None or change.as_of < past.oldest.log_index)
+            if is_too_early or record.number in omitted:
+                omitted[record.number] = record.name
+        stored = tuple(record for record in change.stored if record.number not in omitted)
+        return structs.replace(known, stored=stored)
+
+    def file(self, moment: datetime) -> Iterator[bytes]:
+        """The bytes of a backup file with the present state, which is that of ``moment``."""
+        databases, made, manifest = self.databases, self._contents.head, self._contents.manifest
+        place = LogPlace(self.applied_index, self.applied_term or made.term, made.cluster_id)
+        created = moment.astimezone(UTC).replace(tzinfo=None).isoformat()
+        if self.format < formats.DATABASES and len(databases.directory) == 1:
+            return write_graph(databases.default.view(), place, created)
+        if manifest:
+            manifest = structs.replace(
+                manifest,
+                access=encode_access(self.users),
+                branches=tuple(databases.directory.branches),
+                omitted_branches=tuple(self.omitted_branches.values()),
+            )
+
+        def graph_of(record: DatabaseRecord) -> Root:
+            return self._numbered(record.number).view()
+
+        directory = databases.directory.without_branches()
+        return write_databases(directory, graph_of, place, created, manifest=manifest)

@@ -1,0 +1,292 @@
+"""Restores the databases of a backup into a cluster, one after the other.
+
+Everything that can be foreseen is checked before the first change. Then each database is created if
+it is missing, and gets its denials. Then its graph is replaced atomically, together with its
+branches. Users come last, so that no program logs on to half a cluster. A database that the backup
+lacks is left alone.
+
+Settings and aliases come from the backup if all of a cluster's databases are restored, or if a
+database has to be created. A copy under another name gets no aliases, and is online and writable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from functools import partial
+from itertools import islice
+from typing import Any
+
+from msgspec import structs
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.databases.directory import (
+    DEFAULT_ALIAS,
+    DEFAULT_DATABASE,
+    SYSTEM_DATABASE,
+    DatabaseRecord,
+)
+from rayft.actors.database.storage.backup_file import BackupHead, Contents, DatabasesHead
+from rayft.actors.database.storage.backup_manifest import Wanted, graph_records
+from rayft.actors.tools.backup.access import SavedAccess
+from rayft.actors.tools.backup.files import BackupRefused, ShowProgress
+from rayft.actors.tools.backup.remote_directory import (
+    SET_FALLBACK,
+    Run,
+    alias_statement,
+    listed,
+    read_directory,
+    setting_statements,
+)
+from rayft.actors.tools.backup.saved import SavedBackup, SavedGraph
+from rayft.actors.tools.backup.upload import Uploader
+
+__all__ = ["NEVER_SAVED", "Choice", "PartlyRestored", "Restored", "check_holds", "restore_backup"]
+
+NEVER_SAVED = "user-defined functions, past states, captured changes"
+
+
+class PartlyRestored(RayftError):
+    """A restore has failed after it had changed something. The message says what."""
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """Which databases of a backup are restored, and how."""
+
+    only: str = ""  # one database of the backup; empty for all, and ``system`` for none
+    target: str = ""  # another name for it
+    replace: bool = False  # a database that is not empty may be overwritten
+    users: bool = False  # with roles and privileges
+    branches: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """What a restore has done."""
+
+    head: BackupHead
+    names: tuple[str, ...]  # of the databases in the cluster that were restored
+    remarks: tuple[str, ...]  # what else the user should know
+    warnings: tuple[str, ...] = ()  # who may now read what was hidden
+
+
+def restore_backup(
+    backup: SavedBackup, run: Run, choice: Choice, progress: ShowProgress = lambda done, size: None
+) -> Restored:
+    """Restore a backup.
+
+    Raises ``PartlyRestored``; or else ``BackupRefused`` or what ``run`` raises, and then no
+    database has changed, unless the outcome of the last statement is unknown.
+    """
+    contents = backup.contents
+    check_holds(backup, choice)
+    restore = _Restore(contents, run, choice, progress)
+    records = graph_records(restore.targets, contents.manifest if choice.branches else None)
+    graphs = backup.graphs({record.number for record in records})
+    restore.check()
+    try:
+        restore.send(graphs)
+        restore.finish()
+    except Exception as error:
+        if not (restore.done or restore.created or restore.access.has_changed):
+            raise
+        raise PartlyRestored(restore.progress_text(error)) from error
+    names = tuple(restore.targets.values())
+    if restore.is_whole and (others := sorted(set(restore.existing.values()) - set(names))):
+        restore.remarks.append(f"not in the backup, and left as they are: {listed(others)}")
+    remarks = (*restore.remarks, *restore.access.remarks, *_left_out(contents, choice))
+    return Restored(contents.head, names, remarks, tuple(restore.access.warnings))
+
+
+def check_holds(backup: SavedBackup, choice: Choice) -> None:
+    """Raise ``BackupRefused`` if users or branches are asked for, and a backup lacks them."""
+    holds = backup.contents.manifest.holds if backup.contents.manifest else Wanted()
+    for what, is_lacking in (
+        ("users", choice.users and not holds.users),
+        ("branches", choice.branches and not holds.branches),
+    ):
+        if is_lacking:
+            raise BackupRefused(
+                f"{backup.name} has no {what}, because it was made without --{what}. Restore it "
+                "without them, or choose another backup"
+            )
+
+
+def _left_out(contents: Contents, choice: Choice) -> Iterator[str]:
+    manifest = contents.manifest
+    holds = manifest.holds if manifest else Wanted()
+    lacking = []
+    for what, flag, is_chosen, is_held in (
+        ("users, roles, grants", "--users", choice.users, holds.users),
+        ("branches", "--branches", choice.branches, holds.branches),
+    ):
+        if not is_held:
+            lacking.append(what)
+        elif not is_chosen:
+            yield f"left out: {what}. {flag} restores them"
+    if manifest and manifest.omitted_branches and choice.branches:
+        names = listed(manifest.omitted_branches)
+        yield f"left out: the branches {names}, which begin before the oldest backup"
+    yield f"not in the backup: {', '.join([*lacking, NEVER_SAVED])}"
+
+
+class _Restore:
+    """One restore, and how far it has come."""
+
+    def __init__(
+        self, contents: Contents, run: Run, choice: Choice, progress: ShowProgress
+    ) -> None:
+        self._uploader = Uploader(replace=choice.replace, progress=progress)
+        self.access = SavedAccess(contents, run, with_users=choice.users)
+        self._contents = contents
+        self._run = run
+        self._choice = choice
+        self.targets = _targets(contents, choice)
+        head = contents.head
+        is_part = isinstance(head, DatabasesHead) and head.only
+        self.is_whole = not (is_part or choice.only or choice.target)
+        self._present = read_directory(run)
+        # The names of the cluster's databases, by their names and aliases.
+        self.existing = {name: each.name for each in self._present for name in each.names}
+        self._branches: dict[int | None, list[DatabaseRecord]] = {}  # by parent
+        for branch in contents.manifest.branches if contents.manifest and choice.branches else ():
+            self._branches.setdefault(branch.parent, []).append(branch)
+        self.done: list[str] = []
+        self.created: list[str] = []
+        self.remarks: list[str] = []
+
+    def check(self) -> None:
+        """Raise if a name is taken, or if a database cannot take its graph."""
+        for record, name in self.targets.items():
+            holder = self.existing.get(name)
+            if holder not in (None, name) and not self._choice.target:
+                raise BackupRefused(
+                    f"'{name}' is an alias of '{holder}' in this cluster. Drop the alias, or "
+                    "restore the database under another name"
+                )
+            for alias in self._aliases(record, name):
+                if self.existing.get(alias) == alias:
+                    raise BackupRefused(
+                        f"'{alias}' is a database in this cluster, and an alias of '{name}' in the "
+                        "backup. Rename that database first"
+                    )
+            if holder:
+                branches = self._branches.get(record.number, ())
+                self._uploader.check(partial(self._run, name), branches)
+        if self._choice.users:
+            self.access.check_users()
+
+    def send(self, graphs: Iterator[tuple[int, SavedGraph]]) -> None:
+        """Create the missing databases, and replace the graphs."""
+        records = {record.number: record for record in self.targets}
+        for number, graph in graphs:
+            name, branches = self.targets[records[number]], self._branches.get(number, ())
+            if name not in self.existing:
+                self._command("CREATE DATABASE $name", name=name)
+                self.created.append(name)
+            self.access.restore_denials(records[number], name)
+            of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
+            self._uploader.send(graph, partial(self._run, name), branches, of_branches)
+            if branches:
+                names = [branch.name.partition("@")[2] for branch in branches]
+                self.remarks.append(f"restored the branches of {name}: {listed(names)}")
+            self.done.append(name)
+
+    def finish(self) -> None:
+        """Give the databases their settings and aliases, and then restore the users."""
+        for record, name in self.targets.items():
+            present = self._present.named(name) or DatabaseRecord(0, name)
+            is_copy = name != record.name
+            wanted = structs.replace(record, online=True, read_only=False) if is_copy else record
+            for text in setting_statements(present, wanted) if self._gets_settings(name) else ():
+                self._command(text, name=name)
+            for alias in self._aliases(record, name):
+                self._command(alias_statement(self._present, alias), alias=alias, name=name)
+        self._keep_fallback()
+        if self._choice.users:
+            others = dict.fromkeys(self._contents.directory, "")
+            self.access.restore_users({**others, **self.targets})
+
+    def _keep_fallback(self) -> None:
+        """Let programs that have fallen back to the default database go on finding it."""
+        head = self._contents.head
+        is_old = not isinstance(head, DatabasesHead) and head.nodes > 0
+        in_place = any(
+            record.name == self.existing.get(name) == DEFAULT_DATABASE
+            for record, name in self.targets.items()
+        )
+        if self._present.inherited or not (
+            in_place and (is_old or self._contents.directory.inherited)
+        ):
+            return
+        try:
+            self._command(SET_FALLBACK)
+        except Exception as error:  # the graph is restored, and the command must say so
+            self.remarks.append(
+                f"the option fallback of neo4j was not set ({_reason(error)}). An upgrade from a "
+                f"release with one database sets it; otherwise run: {SET_FALLBACK}"
+            )
+        else:
+            self.remarks.append(
+                "the data is from a release with one database, so neo4j now has the option "
+                "fallback: only sessions on system can create databases"
+            )
+
+    def _gets_settings(self, name: str) -> bool:
+        has_some = isinstance(self._contents.head, DatabasesHead)
+        return has_some and (self.is_whole or name not in self.existing)
+
+    def _aliases(self, record: DatabaseRecord, name: str) -> list[str]:
+        """The aliases that a database is to get. Only a whole restore takes one from another."""
+        if name != record.name or not self._gets_settings(name):
+            return []
+        return [
+            alias
+            for alias in record.aliases
+            if alias != DEFAULT_ALIAS
+            and self.existing.get(alias) != name
+            and (self.is_whole or alias not in self.existing)
+        ]
+
+    def _command(self, statement: str, **parameters: Any) -> None:
+        self._run(SYSTEM_DATABASE, statement, parameters)
+
+    def progress_text(self, error: Exception) -> str:
+        """Say what was done before an error."""
+        empty = [name for name in self.created if name not in self.done]
+        done = f" ({listed(self.done)})" if self.done else ""
+        text = f"{_reason(error)}. Restored before that: {len(self.done):,} of "
+        text += f"{len(self.targets):,} databases{done}"
+        text += f", and '{empty[0]}' was created. " if empty else ". "
+        return f"{text}To complete the restore, run it again with --replace"
+
+
+def _reason(error: Exception) -> str:
+    text = str(getattr(error, "message", None) or error)
+    return text.removesuffix(" Nothing was done.").rstrip(".")
+
+
+def _targets(contents: Contents, choice: Choice) -> Mapping[DatabaseRecord, str]:
+    """The chosen databases of a backup, with their names in the cluster."""
+    if choice.only.lower() == SYSTEM_DATABASE:
+        if not choice.users or choice.target or choice.branches:
+            raise BackupRefused("the database system has only users and roles. Use --users alone")
+        return {}
+    records = list(contents.directory)
+    names = listed([record.name for record in records])
+    if choice.only:
+        if (record := contents.directory.named(choice.only)) is None:
+            raise BackupRefused(
+                f"the backup has no database '{choice.only}', only {names}. --database chooses "
+                "among those, and --as gives another name"
+            )
+        records = [record]
+    if choice.target and len(records) > 1:
+        if (record := contents.directory.named(choice.target)) is None:
+            raise BackupRefused(
+                f"the backup has several databases ({names}). Choose one with --database, or in "
+                "Python with source="
+            )
+        records = [record]
+    return {record: choice.target.lower() or record.name for record in records}

@@ -1,0 +1,155 @@
+"""Decides which files ``--keep N`` deletes. It is a pure function of what the files say.
+
+**The invariant: a file is deleted only if it is replaced.** A run deletes a backup only if
+
+1. the same cluster made it, of the same selection of databases. A restored cluster is another one;
+2. the same job made it: a schedule with the same interval, or else a single run;
+3. N newer backups of that job stay, not counting the extra ones that the log asked for; and
+4. each thing in it (every database, the users, the branches) is also in a backup that stays, and
+   that is not of an earlier state.
+
+Only a run that archives the log deletes log files. It leaves every job the log from the job's
+oldest backup to its newest, and every other backup the files that lead on from it.
+
+Backups without a manifest name neither cluster nor job. The log files tell what they can; what
+remains unknown counts as this run's, so that such backups expire, too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import timedelta
+
+from msgspec import structs
+
+from rayft.actors.database.storage.backup_file import Contents
+from rayft.actors.database.storage.backup_manifest import Job
+from rayft.actors.database.storage.log_file import LogHead
+from rayft.actors.tools.backup.file_names import made_at
+from rayft.actors.tools.backup.remote_directory import listed
+
+__all__ = ["Policy", "Verdict", "decide_retention"]
+
+
+@dataclass(frozen=True, slots=True)
+class Policy:
+    """The run that deletes, and what it was asked to keep."""
+
+    keep: int
+    job: Job = field(default_factory=Job)
+    log_cluster_id: str = ""  # of the log that leads on from this run's backup; empty for none
+    forget_dropped: bool = False  # rule 4 leaves out the databases that this cluster has dropped
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The files to delete, and sentences that say why more backups stay than were asked for."""
+
+    expired: list[str]
+    reasons: list[str]
+
+
+def decide_retention(
+    backups: Mapping[str, Contents], logs: Mapping[str, LogHead], newest: str, policy: Policy
+) -> Verdict:
+    """Decide on the readable files of a folder, the oldest first. ``newest`` was just made."""
+    log_clusters = {head.backup: head.cluster_id for head in logs.values()}
+    by_maker: dict[str, list[str]] = {}
+    for name, backup in backups.items():
+        if name != newest:
+            maker = _other_maker(backup, log_clusters.get(name, ""), backups[newest], policy)
+            by_maker.setdefault(maker, []).append(name)
+    own = [*by_maker.pop("", ()), newest]
+    reasons = [
+        f"--keep does not delete the backups of {maker}: {listed(names)}"
+        for maker, names in by_maker.items()
+    ]
+    start = _first_kept(own, backups, policy)
+    held: dict[Hashable, int] = {}  # the newest log index as of which a thing is kept
+    expired, last_copies = [], []
+    for place, name in reversed(list(enumerate(own))):
+        things, index = _things(backups[name]), backups[name].head.index
+        lacking = {thing: text for thing, text in things.items() if held.get(thing, -1) < index}
+        if policy.forget_dropped and backups[name].manifest and backups[newest].manifest:
+            lacking = {t: text for t, text in lacking.items() if t in held or isinstance(t, str)}
+        if place < start and not lacking:
+            expired.append(name)
+            continue
+        held |= {thing: max(index, held.get(thing, 0)) for thing in things}
+        if place < start:
+            last_copies.append([name])
+            reasons.append(
+                f"{name} is kept, because it is the last backup of {listed([*lacking.values()])}. "
+                "Delete it when you no longer need that"
+            )
+    others = [*by_maker.values(), *last_copies]
+    needed_from = min(backups[name].head.index for name in own[start:])
+    old_logs = _expired_logs(logs, policy.log_cluster_id, needed_from, [own[start:], *others])
+    return Verdict([*reversed(expired), *old_logs], reasons)
+
+
+def _other_maker(backup: Contents, log_cluster_id: str, newest: Contents, policy: Policy) -> str:
+    """Who has made a backup, in words; empty if rules 1 and 2 let this run delete it."""
+    series, manifest = backup.head.series, backup.manifest
+    if series != newest.head.series:
+        return f"another {'database' if '@' in series else 'cluster'}, {series}"
+    if manifest is None and log_cluster_id and not policy.job.archives_log:
+        return "a schedule that archives the log"
+    theirs = manifest.cluster_id if manifest else log_cluster_id
+    ours = newest.manifest.cluster_id if newest.manifest else policy.log_cluster_id
+    if theirs not in ("", ours):
+        return "another cluster with a copy of these graphs, such as the one before a restore"
+    job = manifest.holds.job if manifest else policy.job
+    if structs.replace(job, is_extra=policy.job.is_extra) == policy.job:
+        return ""
+    if not job.every_seconds:
+        return "runs without --every"
+    minutes = job.every_seconds // 60
+    interval = f"{minutes}m" if minutes % 60 else f"{minutes // 60}h"
+    return f"the schedule with --every {interval}{'' if job.archives_log else ' --no_log'}"
+
+
+def _first_kept(own: Sequence[str], backups: Mapping[str, Contents], policy: Policy) -> int:
+    """The place of the oldest backup that rule 3 keeps."""
+    half_interval = timedelta(seconds=policy.job.every_seconds / 2)
+    counted: list[int] = []
+    for place, name in enumerate(own):
+        if (manifest := backups[name].manifest) is not None:
+            is_extra = manifest.holds.job.is_extra
+        else:
+            previous = made_at(own[counted[-1]]) if counted else None
+            is_extra = previous is not None and abs(made_at(name) - previous) < half_interval
+        if not is_extra:
+            counted.append(place)
+    return counted[-policy.keep] if len(counted) >= policy.keep else 0
+
+
+def _things(backup: Contents) -> dict[Hashable, str]:
+    """What a backup holds, by identity, and in words. A renamed database stays the same one."""
+    things: dict[Hashable, str] = {}
+    for record in backup.directory:
+        uuid = record.uuid.replace("-", "") or backup.head.cluster_id
+        things[record.number, uuid, record.created_ms] = f"the database {record.name}"
+    if backup.manifest and backup.manifest.holds.users:
+        things["users"] = "the users"
+    if backup.manifest and backup.manifest.holds.branches:
+        things["branches"] = "the branches"
+    return things
+
+
+def _expired_logs(
+    logs: Mapping[str, LogHead], cluster_id: str, needed_from: int, groups: Sequence[Sequence[str]]
+) -> list[str]:
+    """One cluster's log files up to the index ``needed_from`` that no group of backups needs."""
+    own = {name: head for name, head in logs.items() if head.cluster_id == cluster_id}
+    expired = {name: head for name, head in own.items() if head.last <= needed_from}
+    for group in map(set, groups):
+        if heads := [head for head in own.values() if head.backup in group]:
+            first, last = min(one.backup_index for one in heads), max(one.last for one in heads)
+            expired = {
+                name: head
+                for name, head in expired.items()
+                if head.backup not in group and (head.last <= first or head.after >= last)
+            }
+    return list(expired)

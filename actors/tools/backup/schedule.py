@@ -1,0 +1,184 @@
+"""``memgraph_ha backup PLACE --every 6h --keep 14``: backups again and again, and which are kept.
+
+The schedule follows the names of the backups that are there. So a command that is started anew goes
+on where the last one was, and one that starts again and again does not push the old ones out. Old
+backups are deleted only after a new one was checked, and as ``retention.py`` decides.
+Then the blocks go that only those needed (``pruning.py``).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+
+from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_server
+
+from rayft.actors.base.addresses import parse_address
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.database.storage.backup_manifest import Job
+from rayft.actors.tools.backup.catalog import (
+    backup_outlines,
+    log_heads,
+)
+from rayft.actors.tools.backup.file_names import made_at
+from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.locations import Location
+from rayft.actors.tools.backup.log_archive import INTERVAL_SECONDS, LogArchiver
+from rayft.actors.tools.backup.pruning import prune
+from rayft.actors.tools.backup.retention import Policy, decide_retention
+
+__all__ = ["BackupMetrics", "Schedule"]
+
+# After a failure, if the next backup is not due before.
+RETRY = timedelta(minutes=5)
+
+# Makes a backup of that name under a lease on the location, or raises ``BackupRefused``.
+Make = Callable[[str, Lease, Job], BackupHead]
+
+
+class BackupMetrics:
+    """Serves the metrics of scheduled backups to Prometheus, at ``http://address/metrics``."""
+
+    def __init__(self, address: str | None = None) -> None:
+        self._registry = registry = CollectorRegistry()
+        self._succeeded = Gauge(
+            "rayft_backup_last_success_timestamp_seconds",
+            "When the newest backup was begun",
+            registry=registry,
+        )
+        self._failures = Counter(
+            "rayft_backup_failures", "Backups that failed since the start", registry=registry
+        )
+        if address is not None:
+            host, port = parse_address(address)
+            try:
+                start_http_server(port, host, registry)
+            except OSError as error:
+                raise BackupRefused(
+                    f"--metrics_address: {address} cannot be used: {error.strerror or error}"
+                ) from None
+
+    def follow(self, archiver: LogArchiver) -> None:
+        """Also report how far an archiver has archived the log."""
+        gauge = Gauge(
+            "rayft_backup_log_timestamp_seconds",
+            "Up to when the log of transactions is archived",
+            registry=self._registry,
+        )
+        gauge.set_function(lambda: archiver.archived_until)
+
+    def newest(self, name: str) -> None:
+        """Record the time of the newest successful backup."""
+        self._succeeded.set(made_at(name).timestamp())
+
+    def failed(self) -> None:
+        """Count a backup that has failed."""
+        self._failures.inc()
+
+
+class Schedule:
+    """Makes backups on a schedule, and keeps the last ``keep`` of them, or all with 0.
+
+    ``report`` is called with failures. ``archiver`` keeps the log beside the backups; it is
+    notified of each backup, and may ask for one at once.
+    """
+
+    def __init__(
+        self,
+        location: Location,
+        make: Make,
+        keep: int,
+        *,
+        report: Callable[[str], None],
+        forget_dropped: bool = False,
+        metrics: BackupMetrics | None = None,
+        archiver: LogArchiver | None = None,
+        now: Callable[[], datetime] = lambda: datetime.now(UTC),
+        sleep: Callable[[float], None] = time.sleep,
+    ) -> None:
+        self._location = location
+        self._make = make
+        self._keep = keep
+        self._forget_dropped = forget_dropped
+        self._report = report
+        self._metrics = metrics or BackupMetrics()
+        self._archiver = archiver
+        self._now = now
+        self._sleep = sleep
+        self.failing = False  # the last attempt failed
+
+    def once(self, every: timedelta = timedelta(), *, is_extra: bool = False) -> BackupHead:
+        """Make a backup, and delete those that are too many. Raises as ``make`` does."""
+        self._location.names()  # a wrong location is noticed before anything is sent
+        archiver = self._archiver
+        if archiver is not None:
+            archiver.before_backup()
+        job = Job(int(every.total_seconds()), archiver is not None, is_extra)
+        with Lease(self._location) as lease:
+            name = lease.claim_name(self._now())
+            head = self._make(name, lease, job)
+            self._metrics.newest(name)
+            log_cluster_id = "" if archiver is None else archiver.backup_made(name, head)
+            if self._keep:
+                policy = Policy(self._keep, job, log_cluster_id, self._forget_dropped)
+                self._free_space(lease, name, policy)
+        return head
+
+    def _free_space(self, lease: Lease, newest: str, policy: Policy) -> None:
+        what = "old backups could not be deleted"
+        try:
+            self._delete_expired(newest, policy)
+            what = "the space of deleted backups was not freed"
+            if not prune(lease):
+                self._report(f"{what} yet, because another backup is being made or has crashed")
+        except BackupRefused as error:
+            self._report(f"{what}: {error}")
+
+    def _delete_expired(self, newest: str, policy: Policy) -> None:
+        backups, logs = backup_outlines(self._location), log_heads(self._location)
+        for reason in (*backups.unreadable.values(), *logs.unreadable.values()):
+            self._report(f"{reason}. It is not deleted, because its cluster is unknown")
+        if newest not in backups.readable:
+            raise BackupRefused(f"{newest}, which is to replace them, cannot be read")
+        verdict = decide_retention(backups.readable, logs.readable, newest, policy)
+        for reason in verdict.reasons:
+            self._report(reason)
+        for name in verdict.expired:
+            self._location.remove(name)
+
+    def repeat(self, every: timedelta) -> None:
+        """Make a backup whenever one is due, for ever. A failure is reported and retried."""
+        due = attempt = self._first_due(every)
+        while True:
+            # In small steps, because clocks are set and machines sleep.
+            while (rest := (attempt - self._now()).total_seconds()) > 0 and not self._wanted():
+                self._sleep(min(rest, INTERVAL_SECONDS))
+            begun = self._now()
+            try:
+                self.once(every, is_extra=begun < due)
+                self.failing = False
+                due = attempt = due if begun < due else begun + every
+            except BackupRefused as error:
+                self.failing = True
+                self._metrics.failed()
+                attempt = self._now() + min(every, RETRY)
+                again = f"The next attempt is at {attempt:%H:%M} UTC"
+                self._report(f"no backup was made: {str(error).rstrip('.')}. {again}")
+
+    def _wanted(self) -> bool:
+        """Whether the archived log needs a backup to lead on from."""
+        wants = self._archiver is not None and self._archiver.wants_backup
+        return wants and not self.failing
+
+    def _first_due(self, every: timedelta) -> datetime:
+        """When the next backup is due, by this schedule's newest. Raises ``BackupRefused``."""
+        job = Job(int(every.total_seconds()), self._archiver is not None)
+        backups = backup_outlines(self._location).readable.items()
+        names = [name for name, one in backups if not one.manifest or one.manifest.holds.job == job]
+        now = self._now()
+        if not names:
+            return now
+        self._metrics.newest(names[-1])
+        return min(made_at(names[-1]) + every, now + every)

@@ -1,0 +1,391 @@
+"""A standby for all databases of a cluster: one ``Standby`` for each, which take turns.
+
+Every few seconds the source's directory is read. A new database is created here and copied, and
+settings and aliases are kept alike. No database is read-only or stopped here, since it could then
+take no changes.
+
+The source's address may come to belong to another cluster, such as an empty one in the place of a
+lost one; ``source.py`` decides whether that one is followed. A copy that the source cannot
+continue is made anew. It is dropped only if this process has followed it at the present source.
+
+An error of one database is reported, and the database is tried again later. The following ends only
+if the default database, or the only chosen one, does not follow. The standby cluster is told what
+is behind (``databases/standby_reports.py``).
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from datetime import UTC, datetime
+from functools import partial
+from typing import Any, Final
+
+import neo4j
+from msgspec import structs
+from neo4j.exceptions import DriverError, Neo4jError
+
+from rayft.actors.database.databases.directory import (
+    DEFAULT_DATABASE,
+    SYSTEM_DATABASE,
+    DatabaseRecord,
+    Directory,
+)
+from rayft.actors.database.databases.standby_reports import (
+    LAGS_MAX,
+    LATE_SECONDS,
+    Lag,
+    StandbyReport,
+)
+from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.remote_directory import (
+    SET_FALLBACK,
+    alias_statement,
+    listed,
+    read_directory,
+    setting_statements,
+)
+from rayft.actors.tools.backup.standby.database import (
+    CopyOutdated,
+    NotFollowing,
+    Progress,
+    Standby,
+    cluster_id,
+    is_transient,
+    persistently,
+    run_statement,
+)
+from rayft.actors.tools.backup.standby.source import check_source, exchange_reports
+from rayft.bolt import status as codes
+
+__all__ = ["StandbyCluster"]
+
+# The pause after a round in which nothing was behind.
+POLL_SECONDS: Final = 0.25
+# The pause between two readings of the directory, or ten times as long as a reading takes.
+DIRECTORY_SECONDS: Final = 5.0
+# After this time, a database that could not be followed is tried again.
+AGAIN_SECONDS: Final = 30.0
+# A stopped database can still be restored, so it is compared again after this time.
+STOPPED_SECONDS: Final = 600.0
+# The standby gets a report this often, and whenever its problems change.
+REPORT_SECONDS: Final = LATE_SECONDS / 3
+_REASON_CHARS_MAX: Final = 400
+
+
+class StandbyCluster:
+    """Keeps the databases of one cluster up to date with those of another.
+
+    Args:
+        source: a driver for the cluster that is followed, at ``address``.
+        target: a driver for the one that follows.
+        only: the one database to follow; empty for all.
+    """
+
+    def __init__(
+        self, source: neo4j.Driver, address: str, target: neo4j.Driver, only: str = ""
+    ) -> None:
+        self._source = source
+        self._address = address
+        self._target = target
+        self._only = only.lower()
+        self._standbys: dict[str, Standby] = {}
+        self._begun: dict[
+            str, str
+        ] = {}  # the UUID of each database that was followed at the source
+        self._outdated: dict[str, str] = {}  # why a database needs a new copy
+        self._lags: dict[str, Lag] = {}
+        self._last: StandbyReport | None = None  # the newest report that the standby has
+        self._report_due = 0.0
+        self._round_ended = ""  # when all databases last had their turn
+        self._confirmed = ""
+        self._taken_over: set[str] = set()  # one by one; --replace does not hold for those
+        self._failed: dict[str, tuple[str, float]] = {}  # why, and when to try again
+        self._stopped: set[str] = set()  # at the source
+        self._compare_at: dict[str, float] = {}  # for those, when their next turn is
+        self._kept: set[str] = set()  # copies here of databases that the source lacks
+        self._cluster = ""  # the source's id
+        self._wanted = Directory(())
+        self._directory_due = 0.0
+        self._report: Callable[[str], None] = print
+        self._replace = False
+
+    def run(
+        self, *, replace: bool, report: Callable[[str], None], confirmed: str = ""
+    ) -> Iterator[Progress]:
+        """Follow without end, and yield the lag of all databases together after each round.
+
+        ``confirmed`` is the code with which a person has allowed what ``check_source`` refuses.
+        Raises ``NotFollowing``, or the ``Neo4jError`` of a refusal that waiting cannot mend.
+        """
+        self._report, self._replace, self._confirmed = report, replace, confirmed
+        try:
+            yield from persistently(self._rounds, self._wait)
+        except (NotFollowing, Neo4jError) as error:
+            self.note_trouble(_text(error))
+            raise
+
+    def _wait(self, failure: str) -> None:
+        self._report(f"trying again: {failure}")
+        self._directory_due = 0.0  # another cluster may answer next
+        self.note_trouble(failure)
+
+    def note_trouble(self, reason: str) -> None:
+        """Tell the standby, if it answers, why nothing is followed at present."""
+        last = self._last
+        if last and last.taken_over_at is None and last.source == self._address:
+            since = f" (last reached at {self._round_ended})" if self._round_ended else ""
+            self._publish(structs.replace(last, trouble=reason[:_REASON_CHARS_MAX] + since))
+
+    def _publish(self, report: StandbyReport) -> None:
+        with suppress(DriverError, Neo4jError):  # the standby notices a report that is too old
+            exchange_reports(self._target, report)
+            self._last, self._report_due = report, time.monotonic() + REPORT_SECONDS
+
+    def _publish_lags(self) -> tuple[Lag, ...]:
+        """Return what is behind, and report it to the standby if that is due."""
+        lags = sorted(self._lags.values(), key=lambda lag: (not lag.reason, -lag.seconds))
+        report = structs.replace(
+            self._new_report(self._cluster),
+            lags=tuple(lags[:LAGS_MAX]),
+            problem_count=sum(lag.is_problem for lag in lags),
+        )
+        is_news = self._last is None or _gist(report) != _gist(self._last)
+        if is_news or time.monotonic() >= self._report_due:
+            self._publish(report)
+        return tuple(lags)
+
+    def _new_report(self, cluster: str) -> StandbyReport:
+        return StandbyReport(self._only, self._address, cluster)
+
+    def _rounds(self) -> Iterator[Progress]:
+        while True:
+            if time.monotonic() >= self._directory_due:
+                began = time.monotonic()
+                self._read_directory()
+                seconds = max(DIRECTORY_SECONDS, 10 * (time.monotonic() - began))
+                self._directory_due = time.monotonic() + seconds
+            steps = [step for record in self._wanted if (step := self._try(record)) is not None]
+            self._round_ended = f"{datetime.now(UTC):%Y-%m-%d %H:%M:%S} UTC"
+            yield Progress(
+                transactions=sum(step.transactions for step in steps),
+                seconds=max((step.seconds for step in steps), default=0.0),
+                applied=sum(standby.applied for standby in self._standbys.values()),
+                databases=len(steps),
+                skipped=tuple(sorted({*self._failed, *self._stopped, *self._kept})),
+                lags=self._publish_lags(),
+            )
+            if not any(step.transactions for step in steps):
+                time.sleep(POLL_SECONDS)
+
+    # ----------------------------------------------------------------- one database
+
+    def _try(self, record: DatabaseRecord) -> Progress | None:
+        """Take a step in one database; None if it is not followed at present."""
+        name = record.name
+        reason, again_at = self._failed.get(name, ("", 0.0))
+        if time.monotonic() < max(again_at, self._compare_at.get(name, 0.0)):
+            return None
+        try:
+            progress = self._step(record)
+        except (NotFollowing, Neo4jError, BackupRefused) as error:
+            text = _text(error)
+            self._lags[name] = Lag(name, reason=text[:_REASON_CHARS_MAX])
+            if self._is_changed(record):
+                self._directory_due = 0.0
+                return Progress(1, 0.0, 0)
+            passes = isinstance(error, Neo4jError) and is_transient(error)
+            is_main = bool(self._only) or name == DEFAULT_DATABASE
+            if is_main and (passes or not self._standby(name).followed()):
+                raise
+            if text != reason:
+                self._report(f"{name} is not followed: {text}")
+            self._failed[name] = (
+                text,
+                time.monotonic() + (POLL_SECONDS if passes else AGAIN_SECONDS),
+            )
+            return None
+        self._failed.pop(name, None)
+        self._lags.pop(name, None)
+        if not record.online:
+            self._compare_at[name] = time.monotonic() + STOPPED_SECONDS
+        if progress.transactions:
+            self._lags[name] = Lag(name, progress.transactions, progress.seconds)
+        return progress
+
+    def _is_changed(self, record: DatabaseRecord) -> bool:
+        """Whether the source has dropped, replaced or stopped a database since it was listed."""
+        now = read_directory(partial(run_statement, self._source)).named(record.name)
+        is_other = cluster_id(self._source) != self._cluster
+        return is_other or now is None or (now.uuid, now.online) != (record.uuid, record.online)
+
+    def _standby(self, name: str) -> Standby:
+        if name not in self._standbys:
+            self._standbys[name] = Standby(self._source, self._address, self._target, name)
+        return self._standbys[name]
+
+    def _step(self, record: DatabaseRecord) -> Progress:
+        name, standby = record.name, self._standby(record.name)
+        step = standby.step if record.online else standby.compare
+        if name not in self._begun:
+            self._begin(record)
+        if name not in self._outdated:
+            try:
+                return step()
+            except CopyOutdated as error:
+                self._outdated[name] = f"it is being copied anew, because {error}"
+                self._say(name, self._outdated[name])
+        self._check_not_taken_over(name)
+        self._lags[name] = Lag(name, reason=self._outdated[name])
+        self._publish_lags()
+        standby.copy(self._cluster, partial(self._say, name), is_stopped=not record.online)
+        del self._outdated[name]
+        self._begun[name], self._directory_due = record.uuid, 0.0
+        return step()
+
+    def _begin(self, record: DatabaseRecord) -> None:
+        name, standby = record.name, self._standby(record.name)
+        self._check_not_taken_over(name)
+        if name != DEFAULT_DATABASE:
+            self._command("CREATE DATABASE $name IF NOT EXISTS", name=name)
+        if standby.claim(replace=self._replace and name not in self._taken_over):
+            self._outdated[name] = "it is being copied"
+        else:
+            self._say(name, "going on")
+        self._begun[name], self._directory_due = record.uuid, 0.0
+
+    def _say(self, name: str, text: str) -> None:
+        self._report(f"{name}: {text}" if len(self._wanted) > 1 else text)
+
+    def _check_not_taken_over(self, name: str) -> None:
+        """Refuse to copy into a cluster whose clients have been allowed to write meanwhile."""
+        for known in {name, DEFAULT_DATABASE} & self._begun.keys():
+            if not self._standbys[known].followed():
+                raise NotFollowing("it has taken over")
+
+    # ----------------------------------------------------------------- the directory
+
+    def _read_directory(self) -> None:
+        cluster = cluster_id(self._source)
+        theirs = read_directory(partial(run_statement, self._source))
+        ours = read_directory(partial(run_statement, self._target))
+        if cluster != cluster_id(self._source):
+            raise NotFollowing(f"the servers at {self._address} belong to different clusters")
+        records = self._chosen(theirs, is_first=not self._cluster)
+        if cluster != self._cluster:
+            self._meet(cluster, records[0].name if self._only else "")
+        self._cluster, self._wanted = cluster, Directory(records)
+        self._lags = {one.name: lag for one in records if (lag := self._lag_of(one, ours))}
+        stopped = {record.name for record in records if not record.online}
+        if stopped - self._stopped:
+            self._report(f"stopped at the source: {listed(sorted(stopped - self._stopped))}")
+        self._stopped = stopped
+        settled = stopped & self._begun.keys()
+        self._compare_at = {n: at for n, at in self._compare_at.items() if n in settled}
+        self._failed = {n: why for n, why in self._failed.items() if self._wanted.named(n)}
+        self._check_not_taken_over(self._only or DEFAULT_DATABASE)
+        if not self._only:
+            self._drop_missing(ours)
+        for record in records:
+            if record.name in self._begun:
+                self._copy_settings(record, ours)
+        if theirs.inherited and not ours.inherited and DEFAULT_DATABASE in self._begun:
+            self._command(SET_FALLBACK)
+
+    def _meet(self, cluster: str, only: str) -> None:
+        """Accept the cluster that answers at the source's address, or raise ``NotFollowing``."""
+        self._only, reports = only, exchange_reports(self._target)
+        self._last = reports.get(only)
+        last = self._last or reports.get("")
+        if last is None and self._cluster:  # the standby is too old to store reports
+            last = self._new_report(self._cluster)
+        check_source(self._source, self._target, self._new_report(cluster), last, self._confirmed)
+        ended = {name for name, one in reports.items() if one.taken_over_at is not None}
+        self._begun, self._failed, self._taken_over = {}, {}, ended - {only}
+
+    def _lag_of(self, record: DatabaseRecord, ours: Directory) -> Lag | None:
+        """What is known to be missing of a database before its next turn."""
+        if ours.named(record.name) is None:
+            self._begun.pop(record.name, None)  # somebody may have dropped its copy
+            self._standbys.pop(record.name, None)
+            return self._lags.get(record.name, Lag(record.name, reason="it has no copy yet"))
+        return self._lags.get(record.name)
+
+    def _chosen(self, theirs: Directory, *, is_first: bool) -> list[DatabaseRecord]:
+        """The databases to follow, the default one first."""
+        if not self._only:
+            return sorted(theirs, key=lambda record: record.name != DEFAULT_DATABASE)
+        if (record := theirs.named(self._only)) is None:
+            raise NotFollowing(f"{self._address} has no database '{self._only}'")
+        others = [other.name for other in theirs if other is not record]
+        if others and is_first:
+            self._report(f"only {record.name} is followed, and not {listed(others)}")
+        return [record]
+
+    def _drop_missing(self, ours: Directory) -> None:
+        """Drop the copies of databases that the source has certainly dropped or renamed."""
+        kept = set()
+        online = {record.name for record in ours if record.online}
+        uncopied = {one.uuid for one in self._wanted if self._lags.get(one.name, Lag("")).reason}
+        for name in online - {record.name for record in self._wanted}:
+            if not Standby(self._source, self._address, self._target, name).followed():
+                continue  # it is this cluster's own
+            if self._begun.get(name) in uncopied:
+                continue  # it was renamed, and the copy with the new name is not whole yet
+            if name in self._begun and self._is_gone(name):
+                self._check_not_taken_over(name)
+                self._command("DROP DATABASE $name IF EXISTS CASCADE ALIASES", name=name)
+                del self._begun[name], self._standbys[name]
+                self._report(f"{name}: dropped, as at the source")
+            else:
+                kept.add(name)
+        if kept - self._kept:
+            names = listed(sorted(kept - self._kept))
+            self._report(f"the source lacks {names}. DROP DATABASE removes the copy that is here")
+        self._kept = kept
+
+    def _is_gone(self, name: str) -> bool:
+        """Ask the source's leader, since SHOW DATABASES answers without one, too."""
+        try:
+            ((found,),) = run_statement(self._source, name, "CALL db.info() YIELD name", {})
+        except Neo4jError as error:
+            if error.code != codes.DATABASE_NOT_FOUND:
+                raise
+            return cluster_id(self._source) == self._cluster
+        return bool(found != name)  # the name has become an alias
+
+    def _copy_settings(self, record: DatabaseRecord, ours: Directory) -> None:
+        present = ours.named(record.name)
+        if present is None:
+            return
+        wanted = structs.replace(
+            record, online=present.online, read_only=present.read_only, capture=present.capture
+        )
+        statements = list(setting_statements(present, wanted))
+        is_alike = not statements and present.aliases == record.aliases
+        if is_alike or not self._standbys[record.name].followed():
+            return
+        for statement in statements:
+            self._command(statement, name=record.name)
+        for alias in set(present.aliases) - set(record.aliases):
+            holder = self._wanted.named(alias)
+            if holder is None or holder.name == alias:  # otherwise it only gets another target
+                self._command("DROP ALIAS $alias IF EXISTS FOR DATABASE", alias=alias)
+        for alias in set(record.aliases) - set(present.aliases):
+            holder = ours.named(alias)
+            if holder is None or holder.name != alias:
+                self._command(alias_statement(ours, alias), alias=alias, name=record.name)
+
+    def _command(self, statement: str, **parameters: Any) -> None:
+        run_statement(self._target, SYSTEM_DATABASE, statement, parameters)
+
+
+def _gist(report: StandbyReport) -> tuple[object, ...]:
+    """What of a report must reach the standby at once when it changes."""
+    problems = {(lag.name, lag.reason) for lag in report.lags if lag.is_problem}
+    return report.source_cluster_id, report.trouble, report.problem_count, problems
+
+
+def _text(error: Exception) -> str:
+    return str(getattr(error, "message", None) or error).removesuffix(" Nothing was done.")

@@ -1,0 +1,375 @@
+"""A standby: a database that gets a copy of another cluster's, and then its transactions in order.
+
+::
+
+    CALL rayft.follow.begin    here: clients cannot write any more
+    BACKUP, RESTORE            the copy, which says where the change log stood
+    again and again:
+      db.cdc.current           here: the newest transaction
+      rayft.changes.records    there: those behind it
+      CALL rayft.follow.apply  here: apply them, if they come next
+
+Nothing is remembered in this process. The position is a part of the graph here, and changes with
+it. So whoever is lost, on either side or in between, no transaction is left out or applied twice.
+
+The source's followers are asked first, to spare its leader. But a follower may be dead, or behind
+the standby, so whatever it fails to answer the leader is asked. The position is always read from
+the standby's leader. If the source's leader cannot continue the copy, another copy is needed
+(``CopyOutdated``). A restore is atomic, so the old copy stays until the new one is whole.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Final, TypeVar
+
+import neo4j
+from neo4j.exceptions import DriverError, Neo4jError
+
+from rayft.actors.database.databases.directory import DEFAULT_DATABASE, SYSTEM_DATABASE
+from rayft.actors.database.databases.standby_reports import Lag
+from rayft.actors.database.storage.backup_file import MAGIC, BackupHead, read_backup_head
+from rayft.actors.database.storage.backup_manifest import Wanted
+from rayft.actors.database.storage.snapshot_file import FileReader, read_parts
+from rayft.actors.tools.backup.access import SavedAccess
+from rayft.actors.tools.backup.files import damage_refused, receive_backup, temporary_file
+from rayft.actors.tools.backup.saved import SavedBackup
+from rayft.actors.tools.backup.upload import Uploader
+from rayft.bolt import status as codes
+from rayft.bolt.limits import AUTHENTICATED
+from rayft.graph.cypher.procedures.cdc_procedures import DISABLED, INVALID
+
+__all__ = [
+    "CopyOutdated",
+    "NotFollowing",
+    "Progress",
+    "Standby",
+    "cluster_id",
+    "is_transient",
+    "persistently",
+    "run_statement",
+]
+
+# What is applied together. A message to a server has at most 16 MiB.
+BATCH_BYTES: Final = 4 * 2**20
+BATCH_RECORDS: Final = 1_000
+RECORD_BYTES_MAX: Final = AUTHENTICATED.message_bytes_max - 65_536
+RETRY_SECONDS: Final = 1.0
+FETCH_ROWS: Final = 100
+# For a follower's answer. The gateway of a frozen server keeps the connection alive for minutes.
+FOLLOWER_SECONDS_MAX: Final = 10.0
+# After a follower has failed. Each attempt at a dead one may cost a timeout.
+LEADER_ONLY_SECONDS: Final = 30.0
+
+_STATUS: Final = "CALL rayft.changes.status() YIELD mode, newest, following"
+
+T = TypeVar("T")
+# Reads from the source, with a timeout in seconds for its statements; None: the server's own.
+Read = Callable[[neo4j.Session, float | None], T]
+
+
+class NotFollowing(Exception):
+    """A standby cannot follow its source. The message says what to do."""
+
+
+class CopyOutdated(NotFollowing):
+    """The source's transactions cannot bring a copy up to date."""
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """How many transactions the standby is behind, and for how many seconds already."""
+
+    transactions: int
+    seconds: float
+    applied: int  # since it was started
+    databases: int = 1  # how many are followed
+    skipped: tuple[str, ...] = ()  # the databases that are not followed at present
+    lags: tuple[Lag, ...] = ()  # all that is behind, the worst first
+
+
+class Standby:
+    """Keeps a database of one cluster up to date with that of the same name in another.
+
+    Args:
+        source: a driver for the cluster that is followed, at ``address``.
+        target: a driver for the one that follows.
+    """
+
+    def __init__(
+        self,
+        source: neo4j.Driver,
+        address: str,
+        target: neo4j.Driver,
+        database: str = DEFAULT_DATABASE,
+    ) -> None:
+        self._database = database
+        self._idle_at = ""  # the source's newest change, when nothing was behind it
+        self._source = source
+        self._address = address
+        self._target = target
+        self.applied = 0
+        self._claimed = False  # whether this object has stopped the target's writes
+        self._caught_up_at = time.monotonic()
+        self._goal = 0, self._caught_up_at  # the source's newest transaction at some time
+        self._leader_only_until = 0.0
+
+    # ----------------------------------------------------------------- beginning
+
+    def claim(self, *, replace: bool) -> bool:
+        """Stop the writes of clients here, and return whether the database needs a ``copy``.
+
+        It may be called again after an error. Raises ``NotFollowing``, and what the driver raises.
+        """
+        following = self.followed()
+        if self._claimed and not following:  # its clients may have written since
+            raise NotFollowing("it has taken over")
+        if not following or (replace and following != self._address):
+            values = {"source": self._address, "replace": replace}
+            self._run(self._target, "CALL rayft.follow.begin($source, $replace)", values)
+        self._claimed = True
+        return replace or not following
+
+    def copy(self, source_id: str, report: Callable[[str], None], *, is_stopped: bool) -> None:
+        """Replace the graph by that of the source, which must be the cluster ``source_id``."""
+        self._check_source(source_id)
+        if not is_stopped and self._row(self._source, _STATUS)[0] == "OFF":
+            capture = "ALTER DATABASE $name SET OPTION txLogEnrichment 'DIFF'"
+            self._run(self._source, capture, {"name": self._database})
+            report(f"{self._address} captures changes from now on")
+        self._idle_at, self._goal = "", (0, time.monotonic())
+        with temporary_file() as file:
+
+            def back_up(session: neo4j.Session, timeout: float | None) -> BackupHead:
+                # Any server may make the backup, but not one that captures no changes yet.
+                if not is_stopped:
+                    _current(session, timeout)
+                rows = session.run("BACKUP DATABASE", Wanted().parameters())
+                return receive_backup(file, (row["part"] for row in rows))
+
+            at_leader = partial(self._read_in_mode, neo4j.WRITE_ACCESS)
+            head = (at_leader if is_stopped else self._read_source)(back_up)
+            self._check_source(source_id)
+            saved, run = SavedBackup(file), partial(run_statement, self._target)
+            access = SavedAccess(saved.contents, run)
+            for record, (_, graph) in zip(saved.contents.directory, saved.graphs(), strict=True):
+                access.restore_denials(record, self._database)
+                Uploader(replace=True, follows=True).send(graph, partial(run, self._database))
+        for warning in access.warnings:
+            report(warning)
+        report(f"copied {head.nodes:,} nodes and {head.relationships:,} relationships")
+
+    def _check_source(self, source_id: str) -> None:
+        if cluster_id(self._source) != source_id:
+            raise NotFollowing(f"another cluster answers at {self._address} now")
+
+    def is_copy(self) -> bool:
+        """Whether the database follows another one, and has a whole copy of it."""
+        mode, _, following = self._row(self._target, _STATUS)
+        return bool(following) and mode != "OFF"
+
+    def is_continued(self, position: str = "") -> bool:
+        """Whether the source has the transactions behind a position, or behind the copy here."""
+        query = "CALL rayft.changes.records($since) YIELD id RETURN id LIMIT 1"
+        values = {"since": position or self.position()}
+        try:
+            self._run(self._source, query, values)
+        except Neo4jError as error:
+            if error.code not in (INVALID, DISABLED, codes.DATABASE_NOT_FOUND):
+                raise
+            return False
+        return True
+
+    def newest(self) -> int:
+        """The number of the newest transaction here."""
+        return int(self._row(self._target, _STATUS)[1])
+
+    def followed(self) -> str:
+        """The address of the cluster that the database follows; empty if it follows none."""
+        return str(self._row(self._target, _STATUS)[2] or "")
+
+    def take_over(self) -> str:
+        """End the following so that clients can write, and return the source's address."""
+        following = self.followed()
+        if not following:
+            raise NotFollowing("it does not follow another database")
+        self._run(self._target, "CALL rayft.follow.end()")
+        return following
+
+    # ----------------------------------------------------------------- following
+
+    def step(self) -> Progress:
+        """Apply one batch of what has come, and return the lag.
+
+        Raises ``CopyOutdated``, and the errors of either side. Then it can be called again.
+        """
+        if self._idle_at and self._read_changes(_current) == self._idle_at:
+            self._caught_up_at = time.monotonic()
+            self._goal = 0, self._caught_up_at
+            return Progress(0, 0.0, self.applied)
+        try:
+            since = self.position()
+        except Neo4jError as error:
+            if error.code != DISABLED:
+                raise
+            raise CopyOutdated("it has no position in the source's changes") from None
+        records = self._read_changes(partial(_records, since=since))
+        if records:
+            self._apply(since, records)
+        self._idle_at = "" if records else since
+        return self._progress()
+
+    def compare(self) -> Progress:
+        """Take the place of ``step`` for a source that is stopped, and answers only for backups."""
+        if self._digest(self._source) != self._digest(self._target):
+            raise CopyOutdated("it was stopped at the source before all changes had come")
+        return Progress(0, 0.0, self.applied)
+
+    def _digest(self, driver: neo4j.Driver) -> str:
+        with (
+            driver.session(database=self._database, fetch_size=1) as session,
+            damage_refused("the server's answer"),
+        ):
+            first = next(iter(session.run("BACKUP DATABASE", known=b"")))["part"]
+            return read_backup_head(FileReader(*read_parts([first]), MAGIC)).digest
+
+    def position(self) -> str:
+        """The identifier of the newest change here."""
+        return str(self._row(self._target, "CALL db.cdc.current()")[0])
+
+    def _read_changes(self, read: Read[T]) -> T:
+        try:
+            return self._read_source(read)
+        except Neo4jError as error:
+            if error.code not in (INVALID, DISABLED):
+                raise
+            raise CopyOutdated(
+                "it was reset or replaced at the source, or the next changes are no longer kept"
+            ) from None
+
+    def _apply(self, since: str, records: list[bytes]) -> None:
+        try:
+            values = {"from": since, "records": records}
+            self._run(self._target, "CALL rayft.follow.apply($from, $records)", values)
+        except Neo4jError as error:
+            # An attempt whose answer was lost may have been committed after the position was read.
+            late = error.code == codes.STATEMENT_ARGUMENT_ERROR and self.position() != since
+            if not late or not self.followed():
+                raise
+        else:
+            self.applied += len(records)
+
+    def _progress(self) -> Progress:
+        newest = self._read_source(_newest)
+        own, now = self.newest(), time.monotonic()
+        behind = max(0, newest - own)
+        if not behind or own >= self._goal[0]:  # under steady writes, some are always on their way
+            self._caught_up_at, self._goal = self._goal[1] if behind else now, (newest, now)
+        return Progress(behind, now - self._caught_up_at, self.applied)
+
+    def _read_source(self, read: Read[T]) -> T:
+        """Read from one of the source's followers, or from its leader if that fails."""
+        if time.monotonic() >= self._leader_only_until:
+            try:
+                return self._read_in_mode(neo4j.READ_ACCESS, read)
+            except (DriverError, Neo4jError):
+                self._leader_only_until = time.monotonic() + LEADER_ONLY_SECONDS
+        try:
+            return self._read_in_mode(neo4j.WRITE_ACCESS, read)
+        except (DriverError, Neo4jError):
+            self._leader_only_until = 0.0
+            raise
+
+    def _read_in_mode(self, mode: str, read: Read[T]) -> T:
+        with self._source.session(
+            database=self._database, default_access_mode=mode, fetch_size=FETCH_ROWS
+        ) as session:
+            return read(session, FOLLOWER_SECONDS_MAX if mode == neo4j.READ_ACCESS else None)
+
+    def _row(self, driver: neo4j.Driver, query: str) -> list[Any]:
+        """The only row of a query, from the leader."""
+        with driver.session(database=self._database) as session:
+            return session.run(query).single(strict=True).values()
+
+    def _run(self, driver: neo4j.Driver, query: str, values: dict[str, Any] | None = None) -> None:
+        """Run a statement in autocommit mode, and discard its result."""
+        with driver.session(database=self._database) as session:
+            session.run(query, values or {}).consume()
+
+
+def _current(session: neo4j.Session, timeout: float | None) -> str:
+    """The identifier of the newest change."""
+    query = neo4j.Query("CALL db.cdc.current()", timeout=timeout)
+    return str(session.run(query).single(strict=True)[0])
+
+
+def _newest(session: neo4j.Session, timeout: float | None) -> int:
+    """The number of the newest transaction."""
+    return int(session.run(neo4j.Query(_STATUS, timeout=timeout)).single(strict=True)["newest"])
+
+
+def _records(session: neo4j.Session, timeout: float | None, since: str) -> list[bytes]:
+    """One batch of the transactions behind the identifier ``since``."""
+    found: list[bytes] = []
+    size = 0
+    query = neo4j.Query("CALL rayft.changes.records($since)", timeout=timeout)
+    for row in session.run(query, since=since):
+        size += len(row["record"])
+        if len(row["record"]) > RECORD_BYTES_MAX:
+            raise CopyOutdated(
+                f"a transaction of {len(row['record']) >> 20} MiB is too large to be sent"
+            )
+        if found and size > BATCH_BYTES:
+            break
+        found.append(row["record"])
+        if len(found) >= BATCH_RECORDS:
+            break
+    return found
+
+
+def run_statement(
+    driver: neo4j.Driver, database: str, query: str, values: dict[str, Any]
+) -> list[Any]:
+    """Run a statement in autocommit mode, and return its records."""
+    with driver.session(database=database) as session:
+        return list(session.run(query, values))
+
+
+def cluster_id(driver: neo4j.Driver) -> str:
+    """The id of a cluster, which a copy of its graphs does not have."""
+    with driver.session(database=SYSTEM_DATABASE) as session:
+        values = {"after": -1, "archived": 0, "archived_ms": 0}
+        return str(session.run("BACKUP LOG", values).single(strict=True)["cluster"])
+
+
+def persistently(work: Callable[[], Iterator[T]], report: Callable[[str], None]) -> Iterator[T]:
+    """Yield what ``work`` yields, and call it again for as long as servers are away.
+
+    ``report`` is called with each new failure.
+    """
+    last_failure = ""
+    while True:
+        try:
+            for result in work():
+                last_failure = ""
+                yield result
+        except (DriverError, Neo4jError) as error:
+            if not is_transient(error):
+                raise
+            failure = str(getattr(error, "message", None) or error).partition("\n")[0]
+            if failure != last_failure:
+                report(failure)
+            last_failure = failure
+            time.sleep(RETRY_SECONDS)
+
+
+def is_transient(error: DriverError | Neo4jError) -> bool:
+    """Whether waiting may help. Every step can be repeated, even if it may have been done."""
+    if isinstance(error, DriverError) or error.is_retryable():
+        return True
+    code = error.code or ""
+    ended_early = code.startswith(("Neo.ClientError.Transaction.", "Neo.TransientError."))
+    return ended_early or code.startswith("Neo.DatabaseError.")

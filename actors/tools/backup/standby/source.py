@@ -1,0 +1,105 @@
+"""Decides whether a standby may follow the cluster that answers at its source's address.
+
+Following replaces and drops data here. ``--replace`` allows that, but it may stand in a service
+file, where nobody has decided anything when the command starts again. So two cases need a code that
+holds for that one situation: the source is another cluster, and lacks what the copies here have; or
+this cluster has taken over, and has been written to since.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from functools import partial
+
+import neo4j
+from msgspec import json
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.standby_reports import Reports, StandbyReport
+from rayft.actors.tools.backup.remote_directory import listed, read_directory
+from rayft.actors.tools.backup.standby.database import (
+    NotFollowing,
+    Standby,
+    cluster_id,
+    run_statement,
+)
+from rayft.bolt import status as codes
+
+__all__ = ["check_source", "exchange_reports", "standbys_of"]
+
+
+def exchange_reports(driver: neo4j.Driver, new: StandbyReport | None = None) -> Reports:
+    """Read the reports that a cluster has, or else give it a new one. Older versions have none."""
+    values = {"report": new and json.encode(new)}
+    try:
+        ((found,),) = run_statement(driver, SYSTEM_DATABASE, "RESTORE DATABASE STATUS", values)
+    except Neo4jError as error:
+        if error.code != codes.STATEMENT_SYNTAX_ERROR:
+            raise
+        return {}
+    return {} if new else json.decode(found, type=dict[str, StandbyReport])
+
+
+def standbys_of(source: neo4j.Driver, target: neo4j.Driver, only: str) -> dict[str, Standby]:
+    """A ``Standby`` for each of the target's databases that is online, or for ``only`` that one."""
+    ours = read_directory(partial(run_statement, target))
+    names = (one.name for one in ours if one.online and (not only or only.lower() in one.names))
+    return {name: Standby(source, "", target, name) for name in names}
+
+
+def check_source(
+    source: neo4j.Driver,
+    target: neo4j.Driver,
+    wanted: StandbyReport,
+    last: StandbyReport | None,
+    confirmed: str,
+) -> None:
+    """Raise ``NotFollowing`` unless the source in ``wanted`` may be followed after ``last``."""
+    if wanted.source_cluster_id == cluster_id(target):
+        raise NotFollowing(f"the servers at {wanted.source} belong to the same cluster")
+    is_known = last is not None and last.source_cluster_id == wanted.source_cluster_id
+    if last is not None and last.taken_over_at is not None:
+        danger, case = _danger_after_take_over(source, target, last, is_known), f"{last.time_ms}"
+    elif is_known:
+        return
+    else:
+        danger = _danger_of_stranger(source, target, wanted, is_recorded=last is not None)
+        case = last.source_cluster_id if last else ""
+    code = hashlib.sha256(f"{wanted.source_cluster_id} {case}".encode()).hexdigest()[:8]
+    if danger and confirmed != code:
+        raise NotFollowing(
+            f"{danger}. To give up the data here for that of {wanted.source}, run the command "
+            f"once with --replace --confirm {code}"
+        )
+
+
+def _danger_after_take_over(
+    source: neo4j.Driver, target: neo4j.Driver, last: StandbyReport, is_known: bool
+) -> str:
+    own_id = cluster_id(target)
+    for theirs in exchange_reports(source).values():
+        has_our_data = theirs.source_cluster_id == own_id and theirs.only in ("", last.only)
+        if has_our_data and theirs.taken_over_at is not None and theirs.time_ms > last.time_ms:
+            return ""  # the two clusters change places again
+    positions = sum(one.newest() for one in standbys_of(source, target, last.only).values())
+    if is_known and positions == last.taken_over_at:
+        return ""
+    return f"it took over at {last.time_text}, and may have data that no other cluster has"
+
+
+def _danger_of_stranger(
+    source: neo4j.Driver, target: neo4j.Driver, wanted: StandbyReport, *, is_recorded: bool
+) -> str:
+    copies = {
+        n: one for n, one in standbys_of(source, target, wanted.only).items() if one.is_copy()
+    }
+    foreign = [name for name, one in copies.items() if not one.is_continued()]
+    # Earlier releases left no report. Then one database that goes on shows that it is their source.
+    if not foreign or (not is_recorded and len(foreign) < len(copies)):
+        return ""
+    return (
+        f"{wanted.source} {'is' if is_recorded else 'may be'} another cluster than the one that "
+        f"was followed, and does not continue the copies of {listed(foreign)}. If the first "
+        "cluster is lost, use --take-over"
+    )

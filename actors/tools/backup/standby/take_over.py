@@ -1,0 +1,91 @@
+"""Lets a standby take writes, and says what it lacks.
+
+A take-over is never refused for being behind, and never waits for the source, which is usually
+lost. The standby's last reports say what was behind. A source that still answers is compared
+afterwards, with the positions that the databases had.
+"""
+
+from __future__ import annotations
+
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+
+import neo4j
+from msgspec import structs
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.database.databases.standby_reports import Lag, StandbyReport
+from rayft.actors.tools.backup.remote_directory import read_directory
+from rayft.actors.tools.backup.standby.database import NotFollowing, Standby, run_statement
+from rayft.actors.tools.backup.standby.source import exchange_reports, standbys_of
+
+__all__ = ["TakenOver", "compare_with_source", "take_over"]
+
+
+@dataclass(frozen=True, slots=True)
+class TakenOver:
+    """The databases that take writes now."""
+
+    sources: dict[str, str]  # the address that each has followed
+    positions: dict[str, tuple[str, int]]  # of those with a copy: an identifier and its number
+    reports: list[StandbyReport]
+
+    def last_known(self) -> list[str]:
+        """What may be missing here by the last reports, as sentences."""
+        if not self.reports:
+            uncopied = (name for name in self.sources if name not in self.positions)
+            return [
+                "nothing says how far it is behind",
+                *(f"{n} may have no copy" for n in uncopied),
+            ]
+        found: list[str] = []
+        for report in self.reports:
+            found += report.problems(time.time())
+            found += [str(lag) for lag in report.lags if not lag.is_problem]
+            if not report.trouble:
+                found.append(f"what was written after {report.time_text} may be missing")
+        return found
+
+
+def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
+    """End the following of all databases, or of one. Raises ``NotFollowing`` if there is none."""
+    standbys = standbys_of(target, target, only)
+    only = next(iter(standbys), only) if only else ""
+    stored = exchange_reports(target).values()
+    reports = [one for one in stored if not only or one.only in ("", only)]
+    taken = TakenOver({}, {}, [one for one in reports if one.taken_over_at is None])
+    numbers = {}
+    for name, standby in standbys.items():
+        numbers[name] = standby.newest()
+        if standby.is_copy():
+            taken.positions[name] = standby.position(), numbers[name]
+        if standby.followed():
+            taken.sources[name] = standby.take_over()
+    for report in taken.reports:
+        scope = only or report.only
+        position = numbers.get(scope, 0) if scope else sum(numbers.values())
+        with suppress(Neo4jError):  # it has taken over all the same; another run notes that
+            exchange_reports(target, structs.replace(report, only=scope, taken_over_at=position))
+    if not taken.sources:
+        raise NotFollowing("it does not follow another database")
+    return taken
+
+
+def compare_with_source(source: neo4j.Driver, taken: TakenOver, *, has_all: bool) -> list[Lag]:
+    """What the source has beyond the standby. ``has_all``: it was to follow all databases."""
+    lags = []
+    for record in read_directory(partial(run_statement, source)):
+        name, there = record.name, Standby(source, "", source, record.name)
+        if not has_all and name not in taken.sources:
+            continue
+        if not record.online and name in taken.sources:
+            lags.append(Lag(name, reason="possibly, since it is stopped at the source"))
+        elif name not in taken.positions:
+            lags.append(Lag(name, reason="it was not followed here"))
+        elif not there.is_continued(taken.positions[name][0]):
+            lags.append(Lag(name, reason="its copy is from before a reset, or much too old"))
+        elif behind := there.newest() - taken.positions[name][1]:
+            lags.append(Lag(name, behind))
+    return lags

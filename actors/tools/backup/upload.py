@@ -1,0 +1,162 @@
+"""Sends one graph after the other to a cluster, by the steps of ``RESTORE DATABASE``.
+
+A graph goes as blocks, which servers write to their disks as they come. An image in a backup file
+is converted first. Only a cluster with servers of an earlier release is sent the image itself.
+The blocks of a graph's branches follow in the same upload, except for those that they share.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import chain
+from typing import Any
+
+from msgspec import json
+
+from rayft.actors.base import formats, limits
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.storage.backup_file import in_pieces
+from rayft.actors.database.storage.packed_blocks import PackedBlock
+from rayft.actors.database.storage.roots import root_version
+from rayft.actors.tools.backup.files import BackupRefused, ShowProgress
+from rayft.actors.tools.backup.saved import GraphInFile, SavedGraph
+from rayft.actors.tools.backup.scratch import Scratch
+
+__all__ = ["RunStep", "Uploader"]
+
+# The blocks of one part have about this size at most before compression. The leader verifies them
+# between two writes.
+UNPACKED_BYTES = 8 * 2**20
+# Servers without room are asked again after this pause, and for so long.
+PAUSE_SECONDS, WAIT_SECONDS_MAX = 0.1, 120.0
+
+RunStep = Callable[[str, dict[str, Any]], Sequence[Any]]  # (statement, parameters) to its rows
+
+
+class Uploader:
+    """Restores graphs in one cluster. Methods raise ``BackupRefused``, and what ``run`` raises."""
+
+    def __init__(
+        self,
+        *,
+        replace: bool,
+        follows: bool = False,
+        progress: ShowProgress = lambda done, size: None,
+    ) -> None:
+        self._replace = replace
+        self._follows = follows  # the databases must be standbys
+        self._format = formats.CHECKPOINTS  # of the log, if the servers take blocks
+        self._progress = progress
+        self._takes_blocks: bool | None = None
+        self._sent_bytes = 0
+
+    def check(self, run: RunStep, branches: Sequence[DatabaseRecord] = ()) -> None:
+        """Begin a restore and cancel it, to raise what ``run`` raises for that."""
+        ((restore, *more),) = self._begin(run, 1, "", branches)
+        run("RESTORE DATABASE CANCEL", {"restore": restore})
+        self._takes_blocks = bool(more)
+        self._format = more[1] if len(more) > 1 else formats.CHECKPOINTS
+        if branches and self._format < formats.BACKUP_MANIFESTS:
+            raise BackupRefused(
+                "a server of this cluster runs an older version, which cannot restore branches"
+            )
+
+    def send(
+        self,
+        graph: SavedGraph,
+        run: RunStep,
+        branches: Sequence[DatabaseRecord] = (),
+        branch_graphs: Iterable[SavedGraph] = (),
+    ) -> None:
+        """Replace the graph of the database in which ``run`` runs statements.
+
+        ``branch_graphs`` has two graphs for each of the ``branches``: its base, and its own.
+        """
+        if self._takes_blocks is None or branches:
+            self.check(run, branches)
+        if self._takes_blocks:
+            with Scratch() as scratch:
+                version, tops = root_version(self._format), list[bytes]()
+                uuid, blocks = graph.blocks(scratch, version)
+                if branches:
+                    others = (one.blocks(scratch, version)[1] for one in branch_graphs)
+                    blocks = _with_branches(blocks, others, tops)
+                self._send(run, _parts(blocks), 1, uuid, branches, tops)
+        elif isinstance(graph, GraphInFile):
+            parts = in_pieces(graph.pieces, limits.RESTORE_PART_BYTES_MAX)
+            self._send(run, parts, graph.size, None)
+        else:
+            raise BackupRefused(
+                f"a server of this cluster runs an older version, which cannot take the blocks of "
+                f"{graph.backup}. Upgrade it, or restore a file that `memgraph_ha backup FILE "
+                "--from BACKUP` has made"
+            )
+
+    def _begin(
+        self, run: RunStep, size: int, uuid: str | None, branches: Sequence[DatabaseRecord]
+    ) -> Sequence[Any]:
+        values: dict[str, Any] = {"size": size, "replace": self._replace, "blocks": uuid}
+        values |= {"follows": self._follows, "branches": json.encode(branches)}
+        return run("RESTORE DATABASE BEGIN", values)
+
+    def _send(
+        self,
+        run: RunStep,
+        parts: Iterable[bytes],
+        size: int,
+        uuid: str | None,
+        branches: Sequence[DatabaseRecord] = (),
+        tops: Sequence[bytes] = (),
+    ) -> None:
+        ((restore, *_),) = self._begin(run, size, uuid, branches)
+        offset = 0
+        try:
+            for data in parts:
+                _send_part(run, {"restore": restore, "offset": offset, "data": data})
+                offset += len(data)
+                self._sent_bytes += len(data)
+                self._progress(self._sent_bytes, size if uuid is None else 0)
+        except BaseException:
+            with suppress(Exception):  # the error that led here is the one to show
+                run("RESTORE DATABASE CANCEL", {"restore": restore})
+            raise
+        run("RESTORE DATABASE END", {"restore": restore, "tops": json.encode(tops)})
+
+
+def _with_branches(
+    parent: Iterable[PackedBlock], others: Iterable[Iterable[PackedBlock]], tops: list[bytes]
+) -> Iterator[PackedBlock]:
+    """Yield each block once, and then the parent's top again. ``tops`` gets the others' tops."""
+    sent: set[bytes] = set()
+    lasts = []
+    for blocks in chain([parent], others):
+        for block in blocks:
+            if block.name not in sent:
+                sent.add(block.name)
+                yield block
+        lasts.append(block)
+    tops += [block.name for block in lasts[1:]]
+    yield lasts[0]
+
+
+def _send_part(run: RunStep, values: dict[str, Any]) -> None:
+    deadline = time.monotonic() + WAIT_SECONDS_MAX
+    while (result := run("RESTORE DATABASE PART", values)[0][0]) != "done":
+        if time.monotonic() >= deadline:
+            reason = str(result).partition(" Nothing was done.")[0].rstrip(".")
+            raise BackupRefused(f"the servers had no room for {WAIT_SECONDS_MAX:.0f} s: {reason}")
+        time.sleep(PAUSE_SECONDS)
+
+
+def _parts(blocks: Iterable[PackedBlock]) -> Iterator[bytes]:
+    """Cut the records of blocks into the parts of a restore."""
+    most, records, unpacked = limits.RESTORE_PART_BYTES_MAX, bytearray(), 0
+    for block in blocks:
+        if len(records) + len(block.record) > most or unpacked + block.size > UNPACKED_BYTES:
+            yield from in_pieces([bytes(records)], most)
+            records, unpacked = bytearray(), 0
+        records += block.record
+        unpacked += block.size
+    yield from in_pieces([bytes(records)], most)

@@ -1,0 +1,58 @@
+"""Finds out which moments can be restored from a folder, by replaying its log as a restore does.
+
+The replay begins at a chain's oldest backup. Where it cannot go on, it begins again at the next
+backup. A restore tries each backup before its moment, so it succeeds wherever this has passed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+
+from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.locations import Location
+from rayft.actors.tools.backup.point_in_time import Chain, ReplayStopped, moment_text, replay
+from rayft.actors.tools.backup.saved import opened_saved
+from rayft.actors.tools.backup.scratch import Scratch
+
+__all__ = ["Restorable", "restorable_moments"]
+
+
+@dataclass(slots=True)
+class Restorable:
+    """The spans of time in which every moment can be restored, and what interrupts them."""
+
+    spans: list[tuple[datetime, datetime]] = field(default_factory=list)
+    gaps: list[str] = field(default_factory=list)  # that need no damaged file to explain them
+    damage: list[str] = field(default_factory=list)
+
+    def __str__(self) -> str:
+        spans = [f"from {moment_text(begin)} to {moment_text(end)}" for begin, end in self.spans]
+        if not spans:
+            return "No archived log leads on from a backup, so only the backups can be restored"
+        return f"Every moment can be restored {', and '.join(spans)}"
+
+
+def restorable_moments(
+    location: Location, chains: Sequence[Chain], names: Sequence[str]
+) -> Restorable:
+    """Replay the chains of log files on the backups with these names."""
+    found = Restorable()
+    for chain in chains:
+        reached = -1
+        for name, (index, made) in chain.backups.items():
+            if name not in names or index <= reached or made > chain.end:
+                continue
+            try:
+                with opened_saved(location, name) as saved, Scratch(for_writes=True) as scratch:
+                    replay(location, chain.plan(name), saved, None, scratch, branches=True)
+                reached, end = chain.last, chain.end
+            except ReplayStopped as stopped:
+                reached, end = stopped.index, stopped.moment
+                (found.damage if stopped.is_damage else found.gaps).append(str(stopped))
+            except BackupRefused as error:
+                found.damage.append(str(error))
+                continue
+            found.spans += [(made, end)] if made <= end else []
+    return found

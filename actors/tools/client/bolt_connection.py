@@ -1,0 +1,391 @@
+"""A client's Bolt connection over a blocking socket, for the Python handle.
+
+Requests go out as soon as they are known, answers are read when somebody wants them: greeting,
+login and the first query travel together, and so do a query and the request for its rows. Rows stay
+bytes until they are read. After a failure, or when a result is given up, a RESET is sent at once
+and its answer is skipped before the next request's.
+
+When a connection is lost, ``ConnectionLost.sent`` says whether the request may have been executed.
+It is false only if nothing of the request has left this process.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+import sys
+import time
+from collections import deque
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+from rayft.actors.tools.client.bearer_tokens import RenewedToken, token_to_send
+from rayft.bolt import status as codes
+from rayft.bolt.columns import COLUMNS_TAG
+from rayft.bolt.framing import Deframer
+from rayft.bolt.handshake import MAGIC
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.messages import Failure, RequestTag, ResponseTag, Success
+from rayft.bolt.packer import Packer
+from rayft.bolt.records import encode_request, unpack_message
+from rayft.bolt.versions import COLUMNS_PATCH, PROTOCOLS, Dialect
+
+__all__ = ["BoltConnection", "ConnectionLost", "Endpoint", "NotBolt", "Refused"]
+
+RECEIVED_BYTES_MAX = 256 * 1024
+GREETING_SECONDS_MAX = 10.0
+# How long to wait for an answer from a server that does not announce keep-alive messages.
+ANSWER_SECONDS_MAX = 1_300.0
+
+# Newest first: 6.1 and 6.0, 5.8 to 5.6, 5.4 to 5.1 (which have LOGON).
+_OFFERED = bytes((0, 1, 1, 6, 0, 2, 8, 5, 0, 3, 4, 5, 0, 0, 0, 0))
+_PACKER = Packer()
+_pack = _PACKER.pack
+_AGENT = f"rayft-python/1 Python/{sys.version_info.major}.{sys.version_info.minor}"
+
+_HELLO = encode_request(
+    RequestTag.HELLO,
+    _pack(
+        {
+            "user_agent": _AGENT,
+            "bolt_agent": {"product": _AGENT},
+            "patch_bolt": [COLUMNS_PATCH],  # older gateways, and Neo4j, ignore it
+        }
+    ),
+)
+_RESET = encode_request(RequestTag.RESET)
+_GOODBYE = encode_request(RequestTag.GOODBYE)
+_ROUTE = encode_request(RequestTag.ROUTE, _pack({}), _pack([]), _pack({}))
+_COMMIT, _ROLLBACK = encode_request(RequestTag.COMMIT), encode_request(RequestTag.ROLLBACK)
+
+
+class ConnectionLost(Exception):
+    """The connection failed or broke. With ``sent``, a request may have been executed."""
+
+    def __init__(self, reason: str, *, sent: bool) -> None:
+        super().__init__(reason)
+        self.sent = sent
+
+
+class NotBolt(ConnectionLost):
+    """The server at an address does not speak Bolt."""
+
+
+class Refused(Exception):
+    """The server answered a request with FAILURE; this carries its code and message."""
+
+    def __init__(self, failure: Failure) -> None:
+        super().__init__(failure.message)
+        self.code = failure.code
+        self.message = failure.message
+
+
+@dataclass(frozen=True, slots=True)
+class Endpoint:
+    """The address of one gateway, with the credentials and the encryption to use for it."""
+
+    host: str  # or the path of a Unix socket, if ``port`` is 0
+    port: int = 0
+    token: Mapping[str, str] = field(
+        default_factory=lambda: {"scheme": "none"}, repr=False, hash=False
+    )
+    # "" for no encryption, "verified", "trusted" for any certificate, or the expected one in PEM.
+    encryption: str = ""
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{host}:{self.port}" if self.port else self.host
+
+    def open(self, seconds: float) -> socket.socket:
+        """Connect a socket to the gateway within ``seconds``. Raises ``OSError``."""
+        if not self.port:
+            connected = socket.socket(socket.AF_UNIX)
+            connected.settimeout(seconds)
+            try:
+                connected.connect(self.host)
+            except OSError:
+                connected.close()
+                raise
+            return connected
+        connected = socket.create_connection((self.host, self.port), timeout=seconds)
+        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        if not self.encryption:
+            return connected
+        return self._context().wrap_socket(connected, server_hostname=self.host)
+
+    def _context(self) -> ssl.SSLContext:
+        context = ssl.create_default_context()
+        if self.encryption == "verified":
+            return context
+        context.check_hostname = False
+        if self.encryption == "trusted":
+            context.verify_mode = ssl.CERT_NONE
+        else:
+            context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+            context.check_hostname = False
+            context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+            context.load_verify_locations(cadata=self.encryption)
+        return context
+
+
+class BoltConnection:
+    """A connection that has logged on. One thread uses it at a time.
+
+    Raises:
+        ConnectionLost: the server cannot be reached, or does not speak Bolt (``NotBolt``).
+        Refused: the server rejected the login.
+    """
+
+    def __init__(self, endpoint: Endpoint, seconds: float = GREETING_SECONDS_MAX) -> None:
+        self.endpoint = endpoint
+        self.process = os.getpid()
+        self._bodies: deque[bytes] = deque()
+        self._deframer = Deframer(RESULTS.message_bytes_max)
+        self._skipped = 0  # answers that nobody waits for
+        self.before_sending: Callable[[], None] | None = None  # receives what was asked for earlier
+        self.lost = False
+        self.user = 0  # the thread that has taken it from its pool, if any
+        self._renews = False  # it has logged on with a token for which another one can be fetched
+        token, self._replaced_at = token_to_send(endpoint.token)
+        try:
+            self._socket = endpoint.open(seconds)
+        except OSError as error:
+            self.lost = True
+            raise ConnectionLost(_reason(error), sent=False) from error
+        try:
+            self._greet(token, seconds)
+        except BaseException:
+            self.abort()
+            raise
+
+    def _greet(self, token: dict[str, str], seconds: float) -> None:
+        logon = encode_request(RequestTag.LOGON, _pack(token))
+        self._socket.settimeout(seconds)
+        try:
+            self._socket.sendall(MAGIC + _OFFERED + _HELLO + logon)
+            version = b""
+            while len(version) < 4 and (data := self._socket.recv(4 - len(version))):
+                version += data
+        except OSError as error:
+            raise ConnectionLost(_reason(error), sent=False) from error
+        protocol = PROTOCOLS.get((version[3], version[2])) if len(version) == 4 else None
+        if protocol is None or version[:2] != b"\0\0":
+            raise NotBolt("no Bolt server answers there", sent=False)
+        self.dialect: Dialect = protocol.dialect
+        hello = self.succeeded()
+        hints = hello.get("hints", {})
+        self.is_rayft = COLUMNS_PATCH in hello.get("patch_bolt", ())
+        self.succeeded()
+        self._renews = isinstance(self.endpoint.token, RenewedToken)
+        self._socket.settimeout(hints.get("connection.recv_timeout_seconds", ANSWER_SECONDS_MAX))
+
+    # ----------------------------------------------------------------- requests
+
+    def run(
+        self, query: str, parameters: bytes, extra: dict[str, Any], count: int, qid: int = -1
+    ) -> None:
+        """Send RUN, and PULL for the first ``count`` rows (-1: all). Two answers follow."""
+        run = encode_request(RequestTag.RUN, _pack(query), parameters, _pack(extra))
+        self._send(run + _pull(count, qid))
+
+    def pull(self, count: int, qid: int) -> None:
+        """Send PULL for more rows of a result. One answer follows."""
+        self._send(_pull(count, qid))
+
+    def discard(self, qid: int) -> None:
+        """Send DISCARD for the rest of a result. One answer follows."""
+        self._send(encode_request(RequestTag.DISCARD, _pack({"n": -1, "qid": qid})))
+
+    def begin(self, extra: dict[str, Any]) -> None:
+        self._send(encode_request(RequestTag.BEGIN, _pack(extra)))
+
+    def commit(self) -> None:
+        self._send(_COMMIT)
+
+    def rollback(self) -> None:
+        self._send(_ROLLBACK)
+
+    def route(self) -> dict[str, Any]:
+        """Send ROUTE, and return the reply with the routing table."""
+        self._send(_ROUTE)
+        try:
+            return self.succeeded()
+        except Refused:
+            self.reset()
+            raise
+
+    def reset(self, answers: int = 0) -> None:
+        """Send RESET, and arrange to skip its answer and ``answers`` outstanding earlier ones."""
+        self.before_sending = None
+        try:
+            self._send(_RESET)
+        except ConnectionLost:
+            return
+        self._skipped += answers + 1
+
+    def close(self) -> None:
+        """Send GOODBYE if the connection still works, and close it."""
+        if not self.lost and self.process == os.getpid():
+            try:
+                self._socket.sendall(_GOODBYE)
+            except OSError:
+                pass
+        self.abort()
+
+    def hang_up(self) -> None:
+        """Send no more. The gateway cancels what is under way, and then closes its side."""
+        self.lost = True
+        with suppress(OSError):
+            # The method of an ``SSLSocket`` would also stop decrypting what still arrives.
+            socket.socket.shutdown(self._socket, socket.SHUT_WR)
+
+    def end(self, seconds: float) -> bool:
+        """Hang up and close. Returns whether the gateway has closed its side within ``seconds``."""
+        self.hang_up()
+        deadline = time.monotonic() + seconds
+        try:
+            while (left := deadline - time.monotonic()) > 0:
+                self._socket.settimeout(left)
+                if not self._socket.recv(RECEIVED_BYTES_MAX):
+                    return True
+        except OSError as error:
+            return isinstance(error, ConnectionResetError)
+        finally:
+            self.abort()
+        return False
+
+    def limit_waiting(self, seconds: float) -> None:
+        """Take the connection for lost if it is silent for ``seconds`` from now on."""
+        with suppress(OSError):  # it is closed already
+            self._socket.settimeout(max(seconds, 0.001))
+
+    def abort(self) -> None:
+        """Close the socket at once, which wakes a thread that is reading from it."""
+        self.lost = True
+        try:
+            if self.process == os.getpid():  # after a fork, the parent still uses the connection
+                self._socket.shutdown(socket.SHUT_RDWR)
+        except OSError:
+            pass
+        self._socket.close()
+
+    @property
+    def is_stale(self) -> bool:
+        """Whether an idle connection is unusable: closed, inherited by a fork, or expiring."""
+        if self.lost or self.process != os.getpid() or time.time() >= self._replaced_at:
+            return True
+        timeout = self._socket.gettimeout()
+        try:
+            self._socket.setblocking(False)
+            data = self._socket.recv(RECEIVED_BYTES_MAX)
+        except (BlockingIOError, ssl.SSLWantReadError):
+            return False
+        except OSError:
+            return True
+        finally:
+            self._socket.settimeout(timeout)
+        self._bodies.extend(self._deframer.receive(data))
+        return not data
+
+    def _check_process(self) -> None:
+        """Keep a forked child from ending its parent's transaction, or taking its rows."""
+        if self.process != os.getpid():
+            self.abort()
+            raise ConnectionLost("the connection belongs to the parent process", sent=False)
+
+    def _send(self, data: bytes) -> None:
+        if self.before_sending is not None:
+            self.before_sending()
+        if self.lost:
+            raise ConnectionLost("the connection was closed", sent=False)
+        self._check_process()
+        try:
+            self._socket.sendall(data)
+        except OSError as error:
+            self.lost = True
+            raise ConnectionLost(_reason(error), sent=True) from error
+
+    # ----------------------------------------------------------------- answers
+
+    def succeeded(self) -> dict[str, Any]:
+        """Receive the next answer and return its metadata.
+
+        Raises ``Refused`` or ``ConnectionLost``.
+        """
+        return self.answer(self.next_message())
+
+    def answer(self, body: bytes) -> dict[str, Any]:
+        """Decode a SUCCESS message to its metadata.
+
+        Raises ``Refused`` or ``ConnectionLost`` for others.
+        """
+        message = unpack_message(body, self.dialect)
+        if isinstance(message, Success):
+            return message.metadata
+        if isinstance(message, Failure):
+            if self._renews and message.code == codes.TOKEN_EXPIRED:  # our clock is behind
+                self.abort()
+                raise ConnectionLost("its token has expired", sent=False)
+            raise Refused(message)
+        raise ConnectionLost(f"an unexpected {type(message).__name__} was received", sent=True)
+
+    def next_message(self) -> bytes:
+        """Receive the next message, after skipping the answers that nobody waits for."""
+        while self._skipped:
+            if not has_rows(self._next_body()):
+                self._skipped -= 1
+        return self._next_body()
+
+    def rows_at_hand(self, limit: int) -> list[bytes]:
+        """Take up to ``limit`` RECORD messages that are already buffered, without blocking."""
+        rows: list[bytes] = []
+        bodies = self._bodies
+        while bodies and len(rows) < limit and bodies[0][1] == ResponseTag.RECORD:
+            rows.append(bodies.popleft())
+        return rows
+
+    def _next_body(self) -> bytes:
+        while not self._bodies:
+            self._check_process()
+            try:
+                data = self._socket.recv(RECEIVED_BYTES_MAX)
+            except OSError as error:
+                self.lost = True
+                raise ConnectionLost(_reason(error), sent=True) from error
+            if not data:
+                self.lost = True
+                raise ConnectionLost("the server closed the connection", sent=True)
+            self._bodies.extend(self._deframer.receive(data))
+            if self._deframer.failure is not None:
+                self.lost = True
+                raise ConnectionLost(str(self._deframer.failure), sent=True)
+        return self._bodies.popleft()
+
+
+def has_rows(body: bytes) -> bool:
+    """Whether a message is a RECORD, or COLUMNS."""
+    return body[1] == ResponseTag.RECORD or is_columns(body)
+
+
+def is_columns(body: bytes) -> bool:
+    """Whether a message has its rows by columns (``bolt/columns.py``)."""
+    return body[1] == COLUMNS_TAG
+
+
+def _pull(count: int, qid: int) -> bytes:
+    if qid < 0:
+        return _PULL_ALL if count < 0 else encode_request(RequestTag.PULL, _pack({"n": count}))
+    return encode_request(RequestTag.PULL, _pack({"n": count, "qid": qid}))
+
+
+_PULL_ALL = encode_request(RequestTag.PULL, _pack({"n": -1}))
+
+
+def _reason(error: OSError) -> str:
+    if isinstance(error, TimeoutError):
+        return "no answer in time"
+    return error.strerror or str(error) or type(error).__name__

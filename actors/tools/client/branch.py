@@ -1,0 +1,179 @@
+"""A handle to a branch: a writable copy of a database, which can be compared and merged."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from datetime import timedelta
+from typing import Any, Literal
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.positions import split_position
+from rayft.actors.tools.client.errors import MergeConflictError, QueryError
+from rayft.actors.tools.client.handle import RETRY_SECONDS_MAX, Database
+from rayft.actors.tools.client.handle_result import Record, Result
+from rayft.actors.tools.client.query_runner import retry_pauses
+from rayft.bolt import status as codes
+
+__all__ = ["Branch", "create_branch"]
+
+# An exception keeps its conflicts in memory, and two bulk loads may have millions.
+CONFLICTS_MAX = 10_000
+
+
+class Branch(Database):
+    """A handle to a branch, as ``Database.branch`` returns it, with all methods of ``Database``.
+
+    The end of a ``with`` or ``async with`` block drops the branch, with all that was not merged.
+    Ray's tasks receive a plain ``Database`` that uses the branch, and never drop it.
+    """
+
+    _parent: str
+    _branch: str
+
+    @property
+    def parent(self) -> str:
+        """The name of the database that this is a branch of."""
+        return self._parent
+
+    def diff(self) -> Result:
+        """Return a row for each node, relationship, index and constraint that the branch changed.
+
+        The columns are ``change`` ("created", "changed" or "deleted"), ``entity``, ``id``,
+        ``elementId``, ``before`` and ``after``. The last two are dictionaries, or None.
+        """
+        return self.query("CALL rayft.branch.diff()", read=True)
+
+    def conflicts(self) -> list[Record]:
+        """Return what stands in the way of a merge: up to 10,000 rows of SHOW BRANCH CONFLICTS.
+
+        Each names an entity by ``labels`` and ``key``, and has a ``reason`` and the values in
+        ``base``, ``parent`` and ``branch``.
+        """
+        return self._command(
+            f"SHOW BRANCH CONFLICTS $branch FROM $parent YIELD * LIMIT {CONFLICTS_MAX}"
+        )
+
+    def merge(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
+        """Apply the branch's changes to its parent, in one transaction.
+
+        The branch then begins anew from the merged parent.
+
+        Args:
+            keep: the side that wins where both have changed the same thing. All other changes of
+                both sides are merged.
+
+        Raises:
+            MergeConflictError: the parent has changed the same things. Nothing was done.
+            QueryError: the merge was refused for another reason, such as a missing privilege.
+            ValueError: ``keep`` is no side.
+        """
+        if keep not in (None, "branch", "parent"):
+            raise ValueError(f"keep is 'branch', 'parent' or None, not {keep!r}")
+        on_conflict = f" ON CONFLICT KEEP {keep.upper()}" if keep else ""
+        try:
+            self._command(f"MERGE BRANCH $branch INTO $parent{on_conflict}")
+        except QueryError as error:
+            if error.code != codes.MERGE_CONFLICT:
+                raise
+            conflicts = self._conflicts()
+            raise MergeConflictError(error.code, error.message, conflicts) from None
+
+    def reset(self) -> None:
+        """Discard the branch's changes, and begin anew from the parent as it is now."""
+        self._command("RESET BRANCH $branch FROM $parent")
+
+    def drop(self) -> None:
+        """Remove the branch with its changes. Nothing happens if it is gone already."""
+        self._command("DROP BRANCH $branch IF EXISTS FROM $parent")
+
+    async def adiff(self) -> Result:
+        """Return the rows of ``diff`` without blocking the event loop."""
+        return await self._aside.aside(self.diff)
+
+    async def aconflicts(self) -> list[Record]:
+        """Return the rows of ``conflicts`` without blocking the event loop."""
+        return await self._aside.aside(self.conflicts)
+
+    async def amerge(self, *, keep: Literal["branch", "parent"] | None = None) -> None:
+        """Merge the branch as ``merge`` does, without blocking the event loop."""
+        await self._aside.aside(lambda: self.merge(keep=keep))
+
+    async def areset(self) -> None:
+        """Reset the branch as ``reset`` does, without blocking the event loop."""
+        await self._aside.aside(self.reset)
+
+    async def adrop(self) -> None:
+        """Remove the branch as ``drop`` does, without blocking the event loop."""
+        await self._aside.aside(self.drop)
+
+    def __enter__(self) -> Branch:
+        return self
+
+    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+        try:
+            self.drop()
+        except RayftError as failure:
+            if error is None:
+                failure.add_note(f"The block has ended well, but {self.name} may still exist.")
+                raise
+            error.add_note(f"The branch {self.name} may still exist: {failure}")
+
+    async def __aenter__(self) -> Branch:
+        return self
+
+    async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
+        await self._aside.aside(lambda: self.__exit__(kind, error, trace))
+
+    def _conflicts(self) -> list[Record]:
+        try:
+            return self.conflicts()
+        except RayftError:
+            return []  # the merge's own message names the first ones
+
+    def _command(self, statement: str, **more: Any) -> list[Record]:
+        """Run a statement about this branch, and again after errors such as a change of leader."""
+        system = self.use(SYSTEM_DATABASE)
+        pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        while True:
+            try:
+                return system.query(statement, more, branch=self._branch, parent=self._parent).all()
+            except QueryError as error:
+                if not error.retryable or (pause := next(pauses, None)) is None:
+                    raise
+            time.sleep(pause)
+
+
+def create_branch(
+    handle: Database, name: str | None, expires_in: float | timedelta | None, replace: bool
+) -> Branch:
+    """Create a branch of the handle's database, as ``Database.branch`` describes it."""
+    if name is None:
+        name = f"tmp-{secrets.token_hex(8)}"
+    if not isinstance(name, str):
+        raise TypeError(f"{name!r} is not the name of a branch; None makes a unique one")
+    database, position = split_position(handle.name or "")
+    parent = _real_name(handle.use(database or None))
+    branch = handle._sharing(Branch, f"{parent}@{name.lower()}")
+    branch._parent, branch._branch = parent, name
+    statement = f"CREATE {'OR REPLACE ' if replace else ''}BRANCH $branch FROM $parent"
+    if position is not None:
+        statement += " AS OF $position"
+    if expires_in is not None:
+        statement += " EXPIRES IN $seconds SECONDS"
+    seconds = expires_in.total_seconds() if isinstance(expires_in, timedelta) else expires_in
+    branch._command(statement, seconds=seconds, position=position and position.text)
+    return branch
+
+
+def _real_name(handle: Database) -> str:
+    """Resolve an alias or the home database, which may mean another database by the merge."""
+    which = "HOME DATABASE" if handle.name is None else "DATABASE $name"
+    rows = handle.use(SYSTEM_DATABASE).query(f"SHOW {which} YIELD name", name=handle.name).all()
+    if rows:
+        return str(rows[0]["name"])
+    if handle.name is None:
+        message = "Your home database does not exist. Name another one: db.use(name).branch()"
+        raise QueryError(codes.DATABASE_NOT_FOUND, message)
+    return handle.name  # CREATE BRANCH says what is wrong with it

@@ -1,0 +1,160 @@
+"""Many writes in a row on a handle, each done once, whichever server fails meanwhile."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from typing import Any, Final, TypeVar
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.client.bulk.progress import notebook_progress
+from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.client.handle_result import Result
+from rayft.actors.tools.client.interruption import WORK
+from rayft.actors.tools.client.parameters import ParameterError, packed
+from rayft.actors.tools.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.tools.client.transaction import Transaction
+from rayft.actors.tools.data_frames.frame import Frame
+from rayft.bolt.versions import PROTOCOLS
+
+__all__ = ["BatchWriter", "Refusal", "row_batches", "write_frame"]
+
+# A batch whose outcome is not known is sent again for so long.
+PATIENCE_SECONDS: Final = 120.0
+# Rows of one write: as much as is quick for the leader, since other writes wait for it.
+BATCH_ROWS_MAX = 5_000
+BATCH_BYTES_MAX: Final = 2 * 2**20
+_SAMPLE_ROWS: Final = 16  # that stand for the size of a batch's rows
+_EACH_ROW: Final = "UNWIND $rayft_rows AS row\n"
+
+T = TypeVar("T")
+
+
+class Refusal(Neo4jError):
+    """A ``QueryError`` as the import pipeline expects it, which otherwise uses Neo4j's driver."""
+
+    code = message = ""
+
+    def __init__(self, error: QueryError) -> None:
+        Exception.__init__(self, error.message)
+        self.error, self.code, self.message = error, error.code, error.message
+
+    def is_retryable(self) -> bool:
+        return self.error.retryable
+
+
+class BatchWriter:
+    """Runs an import's statements on a handle, as the ``Database`` of ``transfer/cluster.py``.
+
+    If the coroutine that waits for it is cancelled, it finishes the batch and refuses the next one.
+    Statements without a name go on working, so that an import can remove its records.
+    """
+
+    def __init__(self, runner: QueryRunner) -> None:
+        self._runner = runner
+        self._work = WORK.get()
+        WORK.set(None)
+
+    def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
+        """Run a statement and return its rows. Without a ``name`` it must be safe to repeat.
+
+        Raises ``Refusal`` and ``NotReachable``.
+        """
+        options = Options(transaction_id=name or None)
+        self._begin(is_batch=bool(name))
+        return _repeated(
+            lambda: [row.values() for row in self._runner.run(text, parameters, options)]
+        )
+
+    def run_once(self, text: str) -> None:
+        """Run a statement that commits as it goes, and so is never sent again."""
+        self._begin(is_batch=True)
+        with _as_refusal():
+            self._runner.run(text, {}, Options()).consume()
+
+    def transact(self, name: str, work: Callable[[Any], None]) -> None:
+        """Run ``work`` in a transaction that takes effect once."""
+
+        def attempt() -> None:
+            with Transaction._made(self._runner, Options(transaction_id=name)) as transaction:
+                work(_ScriptTransaction(transaction))
+
+        self._begin(is_batch=True)
+        _repeated(attempt)
+
+    def _begin(self, *, is_batch: bool) -> None:
+        if self._work is not None:
+            self._work.may_have_written = True
+            if is_batch and self._work.given_up:
+                raise RayftError("the coroutine was cancelled; earlier batches stay")
+
+
+class _ScriptTransaction:
+    """A transaction whose statements run to their end, and fail with ``Refusal``."""
+
+    def __init__(self, transaction: Transaction) -> None:
+        self._transaction = transaction
+
+    def run(self, text: str, parameters: Mapping[str, Any] | None = None) -> Result:
+        with _as_refusal():
+            result = self._transaction.query(text, parameters)
+            result.consume()
+            return result
+
+
+@contextmanager
+def _as_refusal() -> Iterator[None]:
+    try:
+        yield
+    except QueryError as error:
+        raise Refusal(error) from None
+
+
+def _repeated(attempt: Callable[[], T]) -> T:
+    pauses = retry_pauses(time.monotonic() + PATIENCE_SECONDS)
+    while True:
+        try:
+            with _as_refusal():
+                return attempt()
+        except Refusal as refusal:
+            may_pass = refusal.error.retryable or refusal.error.outcome == "unknown"
+            if not may_pass or (pause := next(pauses, None)) is None:
+                raise
+        time.sleep(pause)
+
+
+def write_frame(
+    runner: QueryRunner, frame: Frame, statement: str, parameters: Mapping[str, Any]
+) -> None:
+    """Run a statement for a frame's rows. An error gets a note on how many were written."""
+    writer, done = BatchWriter(runner), 0
+    try:
+        with notebook_progress(frame.row_count) as progress:
+            for rows in row_batches(frame):
+                try:
+                    values = {**parameters, "rayft_rows": rows}
+                    writer.run(_EACH_ROW + statement, values, runner.new_name())
+                except Refusal as refusal:
+                    raise refusal.error from None
+                done += len(rows)
+                progress(len(rows))
+    except BaseException as error:
+        error.add_note(f"The first {done:,} of {frame.row_count:,} rows were written before that.")
+        raise
+
+
+def row_batches(frame: Frame) -> Iterator[list[dict[str, Any]]]:
+    """Yield a frame's rows as batches of maps, always cut alike. Raises ``ParameterError``."""
+    for start in range(0, frame.row_count, BATCH_ROWS_MAX):
+        try:
+            rows = frame.rows(start, start + BATCH_ROWS_MAX)
+        except ValueError as error:
+            raise ParameterError(f"the frame cannot be sent: {error}") from None
+        sample = rows[:: max(1, len(rows) // _SAMPLE_ROWS)]
+        columns = {f"row.{name}": [row[name] for row in sample] for name in frame.readers}
+        sample_bytes = len(packed(columns, PROTOCOLS[max(PROTOCOLS)].dialect))
+        size = max(1, BATCH_BYTES_MAX * len(sample) // sample_bytes)
+        yield from (rows[first : first + size] for first in range(0, len(rows), size))

@@ -1,0 +1,173 @@
+"""Files and folders into the database, by the importer of ``memgraph_ha import``.
+
+The command's flags are keyword arguments here, and the importer's messages are reworded to match.
+Nobody is asked: where the files leave something open, the error lists the arguments that decide it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import warnings
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any, Final
+
+from rayft.actors.tools.client.bulk.batch_writer import BatchWriter, Refusal
+from rayft.actors.tools.client.bulk.import_summary import FileImportSummary
+from rayft.actors.tools.client.bulk.progress import notebook_progress
+from rayft.actors.tools.client.query_runner import QueryRunner
+from rayft.actors.tools.data_frames.frame import FrameError
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.files import find_files
+from rayft.actors.tools.transfer.mapping.description import describe
+from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
+from rayft.actors.tools.transfer.mapping.options import Choice, Options
+from rayft.actors.tools.transfer.plan import (
+    SKIPPED_MAX,
+    Plan,
+    carried_out,
+    propose_for,
+    saved_proposal,
+)
+from rayft.actors.tools.transfer.unfinished import forget_all, undo_all
+
+__all__ = ["import_files"]
+
+_OPTIONS: Final = asdict(Options())
+_DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
+    "nodes": (),
+    "relationships": (),
+    "mapping": "",
+    "append": False,
+    "bad_tolerance": SKIPPED_MAX,
+    "undo": False,
+    "forget": False,
+}
+_RENAMED: Final = {"from": "start", "to": "end"}
+_FLAG: Final = re.compile(r"(?:memgraph_ha import )?(?<![^\s(])--([a-z][a-z-]*)")
+
+
+def import_files(
+    runner: QueryRunner, paths: Sequence[str | os.PathLike[str]], given: Mapping[str, Any]
+) -> FileImportSummary:
+    """Import files and folders, for ``Database.import_files``."""
+    arguments = _DEFAULTS | {name: _checked(name, value) for name, value in given.items()}
+    has_files = paths or any(arguments[name] for name in ("nodes", "relationships", "mapping"))
+    if not (has_files or arguments["undo"] or arguments["forget"]):
+        raise TypeError("import_files needs files or folders")
+    try:
+        options = Options(**{name: arguments[name] for name in _OPTIONS}).checked()
+    except ValueError as error:
+        raise FrameError(_reworded(str(error))) from None
+    files, database = [Path(path).expanduser() for path in paths], BatchWriter(runner)
+    if missing := [file for file in files if not file.exists()]:
+        raise FrameError(f"{missing[0]} does not exist. Nothing was written.")
+    try:
+        lines = _clean(database, arguments)
+        if not has_files:
+            return FileImportSummary(report="\n".join(lines))
+        plan = _plan(database, files, options, arguments)
+        lines += [line for table in plan.tables for line in describe(table)]
+        lines += [f"note: {_reworded(note)}" for note in plan.notes]
+        lines += [f"note: to {offer.meaning}, add {_arguments(offer)}" for offer in plan.offers]
+        most = arguments["bad_tolerance"]
+        with carried_out(database, plan, _progress, skipped_max=most) as report:
+            problems = [_reworded(line) for line in report.problems()]
+    except Refusal as refusal:
+        raise refusal.error from None
+    except (FileProblem, ImportStopped, OSError) as error:
+        raise FrameError(_reworded(str(error))) from None
+    except KeyboardInterrupt as interrupt:
+        interrupt.add_note(_INTERRUPTED)
+        raise
+    if problems:
+        warnings.warn("\n".join(problems), stacklevel=3)
+    skipped = report.skipped_count - report.skipped_references
+    text = "\n".join([*lines, *report.summary(), *problems])
+    return FileImportSummary(report.nodes, report.relationships, report.existing, skipped, text)
+
+
+_INTERRUPTED: Final = (
+    "Rayft: earlier batches of the import stay. The same call goes on with it, and "
+    "import_files(undo=True) deletes what it has created."
+)
+
+
+def _progress(rows: int) -> AbstractContextManager[Callable[..., None]]:
+    return notebook_progress(rows, "rows" if rows else "statements")
+
+
+def _checked(name: str, value: Any) -> Any:
+    """An argument's value in the type of its default. Raises ``TypeError``."""
+    if name not in _DEFAULTS:
+        raise TypeError(
+            f"import_files has no argument {name}; it has {', '.join(sorted(_DEFAULTS))}"
+        )
+    kind = type(_DEFAULTS[name])
+    value = os.fspath(value) if isinstance(value, os.PathLike) else value
+    if kind is not tuple:
+        if not isinstance(value, kind):
+            raise TypeError(f"{name} must be of type {kind.__name__}, not {value!r}")
+        return value
+    if isinstance(value, Mapping):
+        return tuple(f"{key}={meaning}" for key, meaning in value.items())
+    return tuple(map(str, value)) if isinstance(value, list | tuple) else (str(value),)
+
+
+def _clean(database: Database, arguments: Mapping[str, Any]) -> list[str]:
+    """Undo or forget the imports that were cut off, if that is asked for, and say what was done."""
+    if arguments["undo"]:
+        undone = undo_all(database)
+        if undone.scripts:
+            raise FileProblem(
+                f"a script cannot be undone: a part of {', '.join(undone.scripts)} is committed, "
+                "and stays. Import it again to go on, or pass --forget to give it up"
+            )
+        return [f"deleted {undone.nodes:,} imported nodes; {undone.updated:,} updates stay"]
+    if arguments["forget"]:
+        forget_all(database)
+    return []
+
+
+def _plan(
+    database: Database, paths: Sequence[Path], options: Options, arguments: Mapping[str, Any]
+) -> Plan:
+    named = arguments["nodes"], arguments["relationships"]
+    if arguments["mapping"]:
+        if options != Options() or any(named):
+            raise FileProblem("a mapping says what the tables mean; edit it instead of adding more")
+        saved = MappingFile(Path(arguments["mapping"]).expanduser())
+        files = find_files(paths, [], [], options := saved.options)
+        for group in [] if paths else saved.groups:
+            files.add(group, options)
+        proposal = saved_proposal(files, saved)
+    else:
+        files = find_files(paths, *named, options)
+        proposal = propose_for(files, options, database)
+    return Plan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
+
+
+def _arguments(choice: Choice) -> str:
+    """The keyword arguments that give an answer."""
+    values: dict[str, list[str]] = {}
+    for flag, value in choice.flags:
+        values.setdefault(_argument_name(flag), []).append(value)
+    return ", ".join(f"{n}={given if given[1:] else given[0]!r}" for n, given in values.items())
+
+
+def _argument_name(flag: str) -> str:
+    return _RENAMED.get(flag, flag.replace("-", "_"))
+
+
+def _reworded(message: str) -> str:
+    def argument(flag: re.Match[str]) -> str:
+        name = _argument_name(flag[1])
+        if name not in _DEFAULTS:
+            return flag[0]
+        return f"{name}=True" if _DEFAULTS[name] is False else f"{name}="
+
+    return _FLAG.sub(argument, message).replace(" command again", " call again")

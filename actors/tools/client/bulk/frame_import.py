@@ -1,0 +1,330 @@
+"""Frames and NetworkX graphs into the database, through the pipeline that imports files.
+
+The arguments of the handle's methods become a mapping (``transfer/mapping/model.py``). Keys and the
+ends of relationships are checked before the first write. Nothing is guessed from names or values:
+a frame has its types, and a program says what it means.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.client.bulk.batch_writer import BatchWriter, Refusal
+from rayft.actors.tools.client.bulk.import_summary import ImportSummary
+from rayft.actors.tools.client.bulk.progress import notebook_progress
+from rayft.actors.tools.client.query_runner import QueryRunner
+from rayft.actors.tools.data_frames.frame import Frame, FrameError
+from rayft.actors.tools.data_frames.networkx_tables import Elements, edge_tables, node_tables
+from rayft.actors.tools.data_frames.python_values import plain
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.entity_batches import KEY_SEPARATOR, Identity, Keys, id_text
+from rayft.actors.tools.transfer.existing import SEVERAL, Existing
+from rayft.actors.tools.transfer.id_table import NOWHERE
+from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
+from rayft.actors.tools.transfer.table_import import import_tables, unique_keys
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
+from rayft.actors.tools.transfer.tables.frame_tables import FrameTable
+from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
+from rayft.actors.tools.transfer.tables.table import Table
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.values.vector import BoolArray
+
+__all__ = ["import_networkx", "import_nodes", "import_relationships"]
+
+_EXACT_FLOAT_MAX: Final = 2**53
+_EXAMPLES_MAX: Final = 3
+_DEFAULT_KEY: Final = "id"
+_MISSING_NODES: Final = ("raise", "create", "skip")
+# Columns that number the nodes of a NetworkX graph. No attribute has a NUL in its name.
+_NUMBER, _START, _END = "\0number", "\0start", "\0end"
+
+Mapped = list[tuple[Table, TableMapping]]
+
+
+def import_nodes(
+    runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, append: bool
+) -> ImportSummary:
+    """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
+    frame = _KeyedFrame(source)
+    labels = (label,) if isinstance(label, str) else tuple(label)
+    _check_names("label", labels)
+    if frame.is_blank:
+        return ImportSummary()
+    columns = frame.keys(key)
+    frame.refuse_gaps(columns, "Drop these rows first")
+    frame.refuse_repeats(columns)
+    mapping = TableMapping(labels=labels, key=columns, columns=frame.columns())
+    with _database(runner) as database:
+        return _import(database, [(frame.table(), mapping)], append)
+
+
+def import_relationships(
+    runner: QueryRunner,
+    source: Any,
+    kind: str,
+    ends: tuple[Any, Any],
+    key: Any,
+    missing_nodes: str,
+    append: bool,
+) -> ImportSummary:
+    """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
+    if missing_nodes not in _MISSING_NODES:
+        raise _refused(f"missing_nodes is 'raise', 'create' or 'skip', not {missing_nodes!r}")
+    _check_names("type", [kind])
+    frame = _KeyedFrame(source)
+    if frame.is_blank:
+        return ImportSummary()
+    columns = frame.keys(key)
+    frame.refuse_gaps(columns, "Drop these rows first")
+    with _database(runner) as database:
+        start, end = (_reference(database, frame, one, missing_nodes == "create") for one in ends)
+        if columns:
+            frame.refuse_repeats(tuple(dict.fromkeys((*start.columns, *end.columns, *columns))))
+        existing = Existing(database)
+        kept = _rows_with_ends(existing, frame, (start, end), missing_nodes)
+        typed = frame.columns(unstored=(*start.columns, *end.columns))
+        mapping = TableMapping(type=kind, key=columns, start=start, end=end, columns=typed)
+        table = frame.table(None if kept.all() else kept)
+        with notebook_progress(table.row_count) as progress:
+            report = import_tables(
+                database, [(table, mapping)], append=append, existing=existing, progress=progress
+            )
+    count = int(np.count_nonzero(kept))  # the pipeline also counts the ends that it has found
+    created = report.relationships
+    return ImportSummary(report.nodes, created, count - created, frame.row_count - count)
+
+
+def import_networkx(
+    runner: QueryRunner, graph: Any, label: str | None, kind: str | None, key: str | None
+) -> ImportSummary:
+    """Import the nodes and edges of a NetworkX graph, for ``Database.import_networkx``."""
+    if not hasattr(graph, "is_multigraph"):
+        raise _refused(f"a graph of NetworkX is needed, not {type(graph).__name__}")
+    for what, name in (("label", label), ("type", kind), ("key", key)):
+        if name is not None:
+            _check_names(what, [name])
+    nodes = node_tables(graph, label, key)
+    ids = _node_ids(nodes, key)
+    tables: Mapped = []
+    for labels, elements in nodes.items():
+        own = {} if key else {_NUMBER: [ids[node] for node in elements.names]}
+        frame = _KeyedFrame(_frame_of(elements, "node", own))
+        columns = frame.keys(key or _NUMBER)
+        mapping = TableMapping(labels, key=columns, space="", columns=frame.columns([_NUMBER]))
+        tables.append((frame.table(name=f"the nodes :{':'.join(labels)}"), mapping))
+    start, end = (Reference((name,), space="") for name in (_START, _END))
+    for name, elements in edge_tables(graph, kind).items():
+        starts, ends = zip(*((ids[one], ids[other]) for one, other in elements.names), strict=True)
+        edges = _frame_of(elements, "edge", {_START: starts, _END: ends})
+        columns = () if graph.is_multigraph() else (_START, _END)
+        mapping = TableMapping(type=name, key=columns, start=start, end=end)
+        tables.append((FrameTable(f"the edges :{name}", edges), mapping))
+    with _database(runner) as database:
+        return _import(database, tables, append=key is None)
+
+
+class _KeyedFrame:
+    """A frame whose columns of keys are read once, and checked. Methods raise ``FrameError``."""
+
+    def __init__(self, source: Any) -> None:
+        self._frame = source if isinstance(source, Frame) else Frame.of(source)
+        if "" in self._frame.readers:
+            raise _refused("a column or attribute has no name; rename or drop it")
+        self._keys: dict[str, list[Any]] = {}
+        self._types: dict[str, str] = {}
+        self.row_count = self._frame.row_count
+        self.is_blank = not (self.row_count or self._frame.readers)  # an empty list names no key
+
+    def keys(self, given: Any) -> tuple[str, ...]:
+        """Read the key columns that an argument names, and return their names."""
+        listed = given if isinstance(given, (list, tuple)) else [] if given is None else [given]
+        names = tuple(map(str, listed))
+        for name in names:
+            if name not in self._frame.readers:
+                raise _refused(
+                    f"the frame has no column {name!r}; its columns are "
+                    f"{', '.join(self._frame.readers)}. An index counts if it has a name"
+                )
+            if name not in self._keys:
+                self._read_key(name)
+        return names
+
+    def _read_key(self, name: str) -> None:
+        try:
+            values = plain(self._frame.values(name, 0, self.row_count))
+        except ValueError as error:
+            raise _refused(str(error)) from None
+        kinds = set(map(type, values)) - {type(None)}
+        if kinds & {list, dict}:
+            raise _refused(f"the column {name!r} has lists or maps, which cannot be keys")
+        if float in kinds:
+            values = [_whole(name, value) if type(value) is float else value for value in values]
+            kinds = set(map(type, values)) - {type(None)}
+        self._keys[name] = values
+        self._types[name] = "long" if kinds == {int} else "string" if kinds == {str} else NATIVE
+
+    def key_types(self, names: Sequence[str]) -> tuple[str, ...]:
+        return tuple(self._types[name] for name in names)
+
+    def id_texts(self, names: Sequence[str]) -> list[str | None]:
+        """Each row's id as the pipeline compares it; ``None`` if a part of it is missing."""
+        parts = [[None if v is None else id_text(v) for v in self._keys[name]] for name in names]
+        if len(parts) == 1:
+            return parts[0]
+        rows = zip(*parts, strict=True)
+        return [None if None in row else KEY_SEPARATOR.join(row) for row in rows]
+
+    def refuse_gaps(self, names: Sequence[str], remedy: str) -> None:
+        for name in names:
+            if count := self._keys[name].count(None):
+                raise _refused(
+                    f"the column {name!r} has no value in {count:,} of its rows, first in row "
+                    f"{self._keys[name].index(None)}. {remedy}"
+                )
+
+    def refuse_repeats(self, names: Sequence[str]) -> None:
+        texts = [text for text in self.id_texts(names) if text is not None] if names else []
+        if len(set(texts)) < len(texts):
+            repeated = [text for text, count in Counter(texts).items() if count > 1]
+            raise _refused(
+                f"several rows have the same {', '.join(names)}: {_examples(repeated)}. Drop the "
+                "duplicates first, or choose another key"
+            )
+
+    def columns(self, unstored: Sequence[str] = ()) -> dict[str, Column]:
+        """How the mapping reads the keys. The other columns are properties as they are."""
+        return {
+            name: Column("" if name in unstored else name, type=kind)
+            for name, kind in self._types.items()
+        }
+
+    def table(self, kept: BoolArray | None = None, name: str = "the frame") -> Table:
+        return FrameTable(name, self._frame.with_columns(self._keys), kept)
+
+
+def _whole(column: str, number: float) -> float | int | None:
+    """Convert a key back to an integer, since pandas makes floats of a column with gaps."""
+    if number.is_integer() and abs(number) >= _EXACT_FLOAT_MAX:
+        raise _refused(
+            f"the column {column!r} has floats such as {number!r}, which are too large to keep "
+            "all digits of a key. Read it as integers: in pandas, with dtype='Int64'"
+        )
+    return int(number) if number.is_integer() else number if number == number else None
+
+
+def _reference(database: Database, frame: _KeyedFrame, end: Any, create: bool) -> Reference:
+    """Build the reference to nodes from ``(label, column)`` or ``(label, {property: column})``."""
+    if not isinstance(end, (tuple, list)) or len(end) != 2 or end[1] in (None, {}, [], ()):
+        raise _refused(
+            f"start and end are (label, column) or (label, {{property: column}}), not {end!r}"
+        )
+    label, columns = end
+    _check_names("label", [label])
+    if isinstance(columns, Mapping):
+        return Reference(frame.keys([*columns.values()]), label, tuple(columns), create=create)
+    names = frame.keys(columns)
+    keys = [key for owner, key in unique_keys(database) if owner == label]
+    fitting = [names] if names in keys else [key for key in keys if len(key) == len(names)]
+    any_node = f"MATCH (n:{quoted_name(label)}) RETURN 1 LIMIT 1"
+    if not keys and len(names) == 1 and not database.run(any_node, {}):
+        fitting = [(_DEFAULT_KEY,)]
+    if len(fitting) != 1:
+        raise _refused(
+            f"no single uniqueness constraint says which property identifies a :{label}. Name "
+            f"it: ({label!r}, {{'PROPERTY': {names[0]!r}}})"
+        )
+    return Reference(names, label, fitting[0], create=create)
+
+
+def _rows_with_ends(
+    existing: Existing, frame: _KeyedFrame, ends: Sequence[Reference], missing_nodes: str
+) -> BoolArray:
+    """A mask of the rows whose two end nodes exist or will be created."""
+    kept = np.ones(frame.row_count, np.bool_)
+    for end in ends:
+        if missing_nodes != "skip":
+            frame.refuse_gaps(end.columns, "missing_nodes='skip' leaves such rows out")
+        if end.create:
+            continue
+        texts = frame.id_texts(end.columns)
+        identity = Identity(end.label, end.key, frame.key_types(end.columns))
+        existing.remember(identity)
+        ids = np.full(len(texts), NOWHERE, np.int64)
+        filled = [text for text in texts if text is not None]
+        ids[[text is not None for text in texts]] = existing.nodes_with(Keys("", filled, identity))
+        what = f":{end.label} with the {', '.join(end.key)} in {', '.join(end.columns)}"
+        if rows := np.flatnonzero(ids == SEVERAL).tolist():
+            raise _refused(f"there are several {what}: {_examples([texts[row] for row in rows])}")
+        if missing_nodes == "raise" and (rows := np.flatnonzero(ids == NOWHERE).tolist()):
+            raise _refused(
+                f"there is no {what}: {_examples([texts[row] for row in rows])}. Import these "
+                "nodes first, or pass missing_nodes='create' or 'skip'"
+            )
+        kept &= ids >= 0
+    return kept
+
+
+def _node_ids(nodes: Mapping[Any, Elements], key: str | None) -> dict[Any, str]:
+    """The id by which edges find each node of a NetworkX graph."""
+    owners: dict[str, Any] = {}
+    for elements in nodes.values():
+        for node, attributes in zip(elements.names, elements.attributes, strict=True):
+            text = id_text(attributes[key]) if key else str(len(owners))
+            if owners.setdefault(text, node) is not node:
+                raise _refused(
+                    f"the nodes {owners[text]!r} and {node!r} would have the same key. Rename "
+                    "one with networkx.relabel_nodes, or pass key=None"
+                )
+    return {node: text for text, node in owners.items()}
+
+
+def _frame_of(elements: Elements, what: str, more: Mapping[str, Sequence[Any]]) -> Frame:
+    """The attributes as columns. Raises ``FrameError`` for one that no property can hold."""
+    columns = elements.columns()
+    for name, cells in columns.items():
+        for owner, cell in zip(elements.names, cells, strict=True):
+            try:
+                if type(cell) not in PLAIN_TYPES:
+                    native_value(plain(cell))
+            except ValueError as error:
+                raise _refused(f"the attribute {name!r} of the {what} {owner!r}: {error}") from None
+    return Frame({}, len(elements.names)).with_columns({**columns, **more})
+
+
+@contextmanager
+def _database(runner: QueryRunner) -> Iterator[Database]:
+    """Open the handle as an import's database, and translate the import's errors."""
+    try:
+        yield BatchWriter(runner)
+    except Refusal as refusal:
+        raise refusal.error from None
+    except (FileProblem, ImportStopped) as error:
+        raise FrameError(str(error)) from None
+
+
+def _import(database: Database, tables: Mapped, append: bool) -> ImportSummary:
+    with notebook_progress(sum(table.row_count for table, _ in tables)) as progress:
+        report = import_tables(database, tables, append=append, progress=progress)
+    return ImportSummary(report.nodes, report.relationships, report.existing)
+
+
+def _check_names(what: str, names: Sequence[Any]) -> None:
+    if not names or not all(isinstance(name, str) and name for name in names):
+        raise _refused(f"a {what} must be a string that is not empty")
+
+
+def _examples(texts: Sequence[Any]) -> str:
+    different = list(dict.fromkeys(texts))
+    shown = ", ".join(repr(t.replace(KEY_SEPARATOR, ", ")) for t in different[:_EXAMPLES_MAX])
+    more = len(different) - _EXAMPLES_MAX
+    return f"{shown} and {more:,} more" if more > 0 else shown
+
+
+def _refused(reason: str) -> FrameError:
+    return FrameError(f"{reason.rstrip('.')}. Nothing was written.")

@@ -1,0 +1,98 @@
+"""How a user names a cluster and logs on: one syntax and one set of variables.
+
+The commands (``cli/command_client.py``) and the handle (``discovery.py``) both read addresses here,
+so that an environment means the same cluster to all of them.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass, replace
+from urllib.parse import urlsplit
+
+from rayft.actors.base.addresses import write_host_port
+
+__all__ = [
+    "ADDRESS_VARIABLE",
+    "ADDRESS_VARIABLES",
+    "DEFAULT_PORT",
+    "PASSWORD_VARIABLE",
+    "USERNAME_VARIABLE",
+    "ClusterAddress",
+    "address_variable",
+    "environment_login",
+]
+
+ADDRESS_VARIABLE = "RAYFT_ADDRESS"
+# The first one that is set counts. All but ours have the names that cypher-shell knows.
+ADDRESS_VARIABLES = (ADDRESS_VARIABLE, "NEO4J_URI", "NEO4J_ADDRESS")
+USERNAME_VARIABLE, PASSWORD_VARIABLE = "NEO4J_USERNAME", "NEO4J_PASSWORD"
+DEFAULT_PORT = 7687
+
+SCHEMES = ("bolt", "bolt+s", "bolt+ssc", "neo4j", "neo4j+s", "neo4j+ssc")
+# The ``Endpoint.encryption`` for each suffix of a scheme.
+_ENCRYPTIONS = {"": "", "s": "verified", "ssc": "trusted"}
+_HOST = re.compile(r"[\w.:%-]+")
+
+
+@dataclass(frozen=True, slots=True)
+class ClusterAddress:
+    """The Bolt address of one server. ``scheme`` is empty if the user gave none."""
+
+    scheme: str
+    host: str
+    port: int
+
+    @classmethod
+    def parse(cls, text: str) -> ClusterAddress:
+        """Read ``[scheme://]host[:port]``. Raises ``ValueError``, which names the remedy."""
+        if "@" in text:  # the message must not repeat the text
+            raise ValueError(
+                f"an address cannot contain a login; use the variables {USERNAME_VARIABLE} and "
+                f"{PASSWORD_VARIABLE}"
+            )
+        scheme, separator, rest = text.strip().rpartition("://")
+        if separator and scheme not in SCHEMES:
+            known = ", ".join(f"{name}://" for name in SCHEMES)
+            raise ValueError(f"the scheme '{scheme}://' is unknown; use one of {known}")
+        try:
+            parts = urlsplit(f"//{rest}")
+            host, port = parts.hostname or "", DEFAULT_PORT if parts.port is None else parts.port
+        except ValueError:
+            host, port = "", 0
+        if not port or not _HOST.fullmatch(host):
+            raise ValueError(
+                f"'{text}' is not an address, such as neo4j://db1:7687, 10.0.0.4:7687 or "
+                "[fd00::4]:7687"
+            )
+        return cls(scheme, host, port)
+
+    @property
+    def is_routed(self) -> bool:
+        """Whether the scheme lets a client use the other servers of the cluster, too."""
+        return not self.scheme.startswith("bolt")
+
+    @property
+    def encryption(self) -> str:
+        """The scheme's encryption: "", "verified", or "trusted" for any certificate."""
+        return _ENCRYPTIONS[self.scheme.partition("+")[2]]
+
+    def direct(self) -> ClusterAddress:
+        """The address of this one server, with the same encryption."""
+        return replace(self, scheme=self.scheme.replace("neo4j", "bolt"))
+
+    def __str__(self) -> str:
+        place = write_host_port(self.host, self.port)
+        return f"{self.scheme}://{place}" if self.scheme else place
+
+
+def address_variable() -> str:
+    """The name of the environment variable that names the cluster; empty if none does."""
+    return next((name for name in ADDRESS_VARIABLES if os.environ.get(name)), "")
+
+
+def environment_login() -> tuple[str, str] | None:
+    """The user name and password in the environment, if both are there."""
+    name, password = os.environ.get(USERNAME_VARIABLE), os.environ.get(PASSWORD_VARIABLE)
+    return (name, password) if name and password is not None else None

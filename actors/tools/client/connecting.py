@@ -1,0 +1,192 @@
+"""The two ways to get a handle: ``connect`` to servers, or ``open`` a directory in this process."""
+
+from __future__ import annotations
+
+import os
+import threading
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from weakref import WeakSet
+
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.tools.client import embedded_registry
+from rayft.actors.tools.client.connection_pool import ConnectionPool
+from rayft.actors.tools.client.discovery import HostPlace, find
+from rayft.actors.tools.client.handle import Database, checked_name
+
+if TYPE_CHECKING:
+    from rayft.actors.launch.embedded import EmbeddedDatabase
+
+__all__ = ["connect", "open"]
+
+# The greatest number of seconds or MiB in an argument, so that it fits into requests.
+_AMOUNT_MAX = 4_000_000
+
+# The clusters that ``connect`` has started, by process and directory, with their handles' pools.
+_clusters: dict[tuple[int, Path], tuple[EmbeddedDatabase, WeakSet[ConnectionPool]]] = {}
+_clusters_lock = threading.Lock()
+
+
+def connect(
+    address: str | None = None,
+    *,
+    auth: Any = None,
+    database: str | None = None,
+    directory: str | Path | None = None,
+    port: int = 7687,
+    namespace: str = "rayft",
+    allow_user_functions: bool = False,
+    readers: int | None = None,
+) -> Database:
+    """Connect to a database, or start an embedded one, and return a handle to it.
+
+    Without arguments, the database is looked for in this order: at the address in the environment
+    variable RAYFT_ADDRESS; in this program, if it has an embedded database; on the Ray cluster that
+    this program is part of; at the address in NEO4J_URI; on this host.
+
+    Args:
+        address: ``bolt://host:port`` or ``neo4j://host:port`` of a server (``+s`` and ``+ssc`` as
+            with Neo4j's drivers), or host:port of the Ray cluster that the database runs on.
+        auth: (user, password), where the database asks for them. By default they are read from
+            NEO4J_USERNAME and NEO4J_PASSWORD. Programs of the user who runs it need none on its
+            own host, nor do programs inside its Ray cluster. For OIDC, give a function that
+            returns a token; it is called for each new connection.
+        database: the name of the database to use, if the cluster has several. By default it is the
+            user's home database, which is ``neo4j`` unless it was changed. See ``Database.use``.
+        directory: start a database inside this program instead, three servers with their data
+            there; it is stopped by ``close``, and when the program ends. A second call shares it.
+            ``open`` is lighter: it needs no Ray, no other process and no port.
+        port: of the embedded servers: Bolt listens on 127.0.0.1 at this port and the next two.
+        namespace: is ignored; it is accepted for older programs.
+        allow_user_functions: whether the embedded servers run what ``register`` gives them.
+        readers: the number of processes that run long reads beside each embedded server. By
+            default it follows the cores of the machine and the load.
+
+    Raises:
+        NotReachable: no database was found; the message lists where it was looked for.
+        QueryError: the database rejected the login.
+        ConfigurationError, DirectoryRefused: the embedded database cannot be started.
+    """
+    name = checked_name(database)
+    if directory is None:
+        place, connection = find(address, auth)
+        return Database._made(ConnectionPool(place, connection), name)
+    if address is not None:
+        raise TypeError("connect takes an address or a directory, not both")
+    return _embedded(Path(directory).resolve(), (port, allow_user_functions, readers), name)
+
+
+def _embedded(root: Path, arguments: tuple[int, bool, int | None], name: str | None) -> Database:
+    """A handle to this program's servers on a directory, which are started unless they run."""
+    from rayft.actors.launch.embedded import EmbeddedDatabase
+
+    key = os.getpid(), root
+    with _clusters_lock:
+        if key in _clusters and not _clusters[key][0].is_running:
+            _stop_cluster(key)
+        if key not in _clusters:
+            _clusters[key] = EmbeddedDatabase(root, *arguments), WeakSet()
+            embedded_registry.register(_clusters[key][0].name)
+        cluster, pools = entry = _clusters[key]
+        if cluster.arguments != arguments:
+            shown = "port={}, allow_user_functions={}, readers={}".format(*cluster.arguments)
+            message = f"{root} is in use by this program already, with {shown}"
+            remedy = "give the same arguments, or close its handles first"
+            raise ConfigurationError("rayft.connect", "directory", message, remedy)
+        pools.add(pool := ConnectionPool(HostPlace(cluster.name)))
+
+    def release() -> None:
+        with _clusters_lock:
+            pools.discard(pool)
+            if not pools and _clusters.get(key) is entry:
+                _stop_cluster(key)
+
+    return Database._made(pool, name, release)
+
+
+def _stop_cluster(key: tuple[int, Path]) -> None:
+    cluster, _ = _clusters.pop(key)
+    embedded_registry.unregister(cluster.name)
+    cluster.stop()
+
+
+def open(
+    directory: str | os.PathLike[str] | None = None,
+    *,
+    database: str | None = None,
+    import_directory: str | os.PathLike[str] | None = None,
+    allow_user_functions: bool | None = None,
+    memory_limit_mib: int | None = None,
+    query_memory_limit_mib: int | None = None,
+    query_timeout: float | None = None,
+) -> Database:
+    """Open a database inside this process, and return a handle to it.
+
+    It is a cluster of one server that needs no Ray, no other process and no port. Each write is on
+    disk before it is acknowledged. Opening the directory again in this process shares the database,
+    which is closed with its last handle, or when the program ends.
+
+    Args:
+        directory: where the data is; it is created if it is missing. By default the database is
+            temporary: it is removed when it is closed, and so its writes are not synced.
+        database: as for ``connect``.
+        import_directory: where LOAD CSV finds files. By default it reads none.
+        allow_user_functions: whether ``register`` works, and functions that are stored in the
+            directory run. By default they do not.
+        memory_limit_mib: the memory of the whole process near which large queries are stopped, and
+            writes that add data are refused. By default nearly all of the machine or container.
+        query_memory_limit_mib: the memory that one query may hold; by default 1,024 MiB.
+        query_timeout: the seconds for which a transaction may run; by default 600.
+
+    Raises:
+        ConfigurationError: an argument is wrong, or differs from that of the open database.
+        RayftError: another process has the directory open, or it belongs to a cluster of several
+            servers, or it is damaged. The message says which.
+    """
+    name = checked_name(database)
+    settings: dict[str, Any] = {}
+    if import_directory is not None:
+        files = settings["import_directory"] = str(_path("import_directory", import_directory))
+        if not os.path.isdir(files):
+            raise _wrong("import_directory", f"{files} is not a directory", "name one that exists")
+    if allow_user_functions is not None:
+        settings["user_functions"] = bool(allow_user_functions)
+    if memory_limit_mib is not None:
+        settings["server_bytes_max"] = int(_amount("memory_limit_mib", memory_limit_mib) * 2**20)
+    if query_memory_limit_mib is not None:
+        mebibytes = _amount("query_memory_limit_mib", query_memory_limit_mib)
+        settings["bytes_max"] = int(mebibytes * 2**20)
+    if query_timeout is not None:
+        settings["seconds_max"] = _amount("query_timeout", query_timeout)
+    root = None if directory is None else _path("directory", directory)
+    from rayft.actors.tools.client.opened import (
+        OpenedPool,  # the whole server, which ``connect`` spares
+    )
+
+    return Database._made(OpenedPool(root, settings), name)
+
+
+def _path(argument: str, given: str | os.PathLike[str]) -> Path:
+    text = os.fspath(given)
+    if text in ("", ":memory:"):  # as other embedded databases name a temporary one
+        raise _wrong(
+            argument, f"{text!r} is not a directory", "name one, or leave the argument out"
+        )
+    if "://" in text:
+        raise _wrong(argument, "an address is not a directory", "use rayft.connect for servers")
+    return Path(text).expanduser().resolve()
+
+
+def _amount(argument: str, value: object) -> float:
+    if (
+        isinstance(value, bool)
+        or not isinstance(value, int | float)
+        or not 0 < value <= _AMOUNT_MAX
+    ):
+        remedy = f"give a positive number of at most {_AMOUNT_MAX:,}"
+        raise _wrong(argument, f"{value!r} is not a number in range", remedy)
+    return float(value)
+
+
+def _wrong(argument: str, message: str, remedy: str) -> ConfigurationError:
+    return ConfigurationError("rayft.open", argument, message, remedy)

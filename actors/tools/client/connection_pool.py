@@ -1,0 +1,183 @@
+"""A handle's pool of connections, which opens new ones to any gateway that is up.
+
+A gateway that dies takes its connections with it, and the whole database may be restarted. So a new
+connection is tried at all gateways that are known, in turn, until one answers or the time is up.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import deque
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from rayft.actors.base.addresses import parse_address
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.rpc.local_sockets import port_of
+from rayft.actors.tools.client.bolt_connection import (
+    BoltConnection,
+    ConnectionLost,
+    Endpoint,
+    Refused,
+)
+from rayft.actors.tools.client.discovery import AnyOf, Fixed, Place, refused
+from rayft.actors.tools.client.errors import NotReachable
+
+__all__ = ["ConnectionPool"]
+
+IDLE_MAX = 64
+CONNECT_SECONDS_MAX = 2.0
+RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.05, 0.5
+
+
+class ConnectionPool:
+    """The connections of one handle. Threads may share it."""
+
+    def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
+        self.place = place
+        self.closed = False
+        self.bookmark = 0  # the newest log index that any of the connections has seen
+        self._idle: deque[BoltConnection] = deque()
+        self._learnt: tuple[Endpoint, ...] = ()
+        self._last: Endpoint | None = None
+        # The last answer of ``portable_place``, and of which gateway.
+        self._portable: tuple[Endpoint | None, Place] | None = None
+        if first is not None:
+            self._met(first)
+            self._idle.append(first)
+
+    def take(self, seconds: float) -> BoltConnection:
+        """Take an idle connection, or open a new one within ``seconds``.
+
+        Raises:
+            NotReachable: no gateway answered in time.
+            QueryError: the database rejected the login.
+        """
+        self.check_open()
+        while self._idle:
+            try:
+                connection = self._idle.pop()
+            except IndexError:  # another thread was faster
+                break
+            if not connection.is_stale:
+                return connection
+            connection.abort()
+        return self._connect(time.monotonic() + seconds)
+
+    def give(self, connection: BoltConnection) -> None:
+        """Return a connection to the pool. It must have no open result or transaction."""
+        if connection.lost or self.closed or len(self._idle) >= IDLE_MAX:
+            connection.close()
+            return
+        self._idle.append(connection)
+
+    def close(self) -> None:
+        """Close the idle connections. Those in use are closed when they are returned."""
+        self.closed = True
+        while self._idle:
+            self._idle.pop().close()
+
+    def portable_place(self, access: Callable[[], Endpoint | None]) -> Place:
+        """The database's ``Place`` in a form that works on other hosts, too.
+
+        ``access`` asks the database for an endpoint with credentials that are valid there.
+        """
+        if isinstance(self.place, Fixed):
+            return replace(self.place, known=tuple(dict.fromkeys(self._endpoints([]))))
+        if isinstance(self.place, AnyOf):
+            return self.place
+        if self._portable is None or self._portable[0] != self._last:
+            endpoint = access()
+            places = (self.place, Fixed((endpoint,))) if endpoint is not None else (self.place,)
+            self._portable = self._last, AnyOf(places)
+        return self._portable[1]
+
+    @property
+    def location(self) -> str:
+        """Where the database is, for people; empty before the first connection."""
+        last = self._last
+        if last is None:
+            return ""
+        return f"bolt://{last}" if last.port else f"port {port_of(Path(last.host))} of this host"
+
+    def serve(self, port: int) -> str:
+        """Have a database of this process listen at a port, and return its address."""
+        raise RayftError(
+            "serve() is for a database of rayft.open. This handle's servers have their Bolt "
+            "ports already: servers() shows each bolt_address."
+        )
+
+    def check_open(self) -> None:
+        """Raise ``RayftError`` if the pool has been closed."""
+        if self.closed:
+            raise RayftError("this handle is closed: connect again")
+
+    def _connect(self, deadline: float) -> BoltConnection:
+        wait = RETRY_SECONDS_MIN
+        while True:
+            reasons: list[str] = []
+            for endpoint in self._endpoints(reasons):
+                try:
+                    connection = BoltConnection(endpoint, CONNECT_SECONDS_MAX)
+                except ConnectionLost as error:
+                    reasons.append(f"{endpoint}: {error}")
+                except Refused as error:
+                    if not _may_pass(error, endpoint):
+                        raise refused(error, endpoint) from None
+                    reasons.append(f"{endpoint}: {error}")
+                else:
+                    self._met(connection)
+                    return connection
+            if time.monotonic() + wait > deadline:
+                tried = "; ".join(reasons) or "none of its gateways answers any more"
+                raise NotReachable(
+                    f"The database does not answer ({tried}). Nothing was done. Check that it "
+                    "runs, and try again."
+                )
+            time.sleep(wait)
+            wait = min(2 * wait, RETRY_SECONDS_MAX)
+
+    def _endpoints(self, reasons: list[str]) -> list[Endpoint]:
+        """All known endpoints, the one that answered last first.
+
+        Errors are added to ``reasons``.
+        """
+        try:
+            found = list(self.place.endpoints())
+        except Exception as error:  # Ray raises nothing more specific
+            reasons.append(str(error))
+            found = []
+        found += [endpoint for endpoint in self._learnt if endpoint not in found]
+        if self._last in found:
+            found.remove(self._last)
+            found.insert(0, self._last)
+        return found
+
+    def _met(self, connection: BoltConnection) -> None:
+        """Remember a new connection's endpoint, and fetch the routing table if routed."""
+        endpoint = self._last = connection.endpoint
+        if not (isinstance(self.place, Fixed) and self.place.routed):
+            return
+        try:
+            table = connection.route()
+        except (Refused, ConnectionLost):
+            return
+        addresses = _readers(table)
+        self._learnt = tuple(
+            Endpoint(*parse_address(address), endpoint.token, endpoint.encryption)
+            for address in addresses
+        )
+
+
+def _readers(table: dict[str, Any]) -> list[str]:
+    """The addresses of all gateways in a routing table."""
+    servers = table["rt"]["servers"]
+    return sorted({address for one in servers for address in one["addresses"]})
+
+
+def _may_pass(error: Refused, endpoint: Endpoint) -> bool:
+    """Whether a rejected login may succeed later, or at another gateway."""
+    secret = endpoint.token.get("scheme") == "rayft"  # a new one comes with the next start
+    return secret or error.code.startswith("Neo.TransientError.")

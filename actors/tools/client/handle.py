@@ -1,0 +1,911 @@
+"""The Python API: a handle to the database.
+
+::
+
+    import rayft
+
+    db = rayft.connect()
+    for record in db.query("MATCH (n:User) WHERE n.age > $age RETURN n.name AS name", age=30):
+        print(record["name"])
+    with db.transaction() as tx:             # commits at the end, rolls back on an exception
+        tx.query("CREATE (:User {name: $name})", name="Ada")
+    db.use("sales").query("MATCH (n) RETURN count(n)")    # another database of the cluster
+
+A handle talks Bolt to a gateway of the cluster, as drivers do (``query_runner.py``), and finds
+another one when that is gone (``discovery.py``). It remembers the newest log index that it has
+seen, so its reads always show its own writes, from whichever server.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import operator
+import os
+import time
+import warnings
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from datetime import datetime, timedelta
+from functools import partial
+from html import escape
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Concatenate, Literal, ParamSpec, TypeVar, overload
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.positions import past_name
+from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.database.storage.backup_manifest import Wanted
+from rayft.actors.tools.backup.files import checked_rows, receive_backup
+from rayft.actors.tools.backup.restoring import Choice, restore_backup
+from rayft.actors.tools.backup.saved import SavedBackup
+from rayft.actors.tools.client.asynchronous import Aside
+from rayft.actors.tools.client.bolt_connection import Endpoint
+from rayft.actors.tools.client.bulk.batch_writer import write_frame
+from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
+from rayft.actors.tools.client.bulk.progress import with_progress
+from rayft.actors.tools.client.cdc import Changes
+from rayft.actors.tools.client.connection_pool import ConnectionPool
+from rayft.actors.tools.client.discovery import Place, secret_endpoint
+from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.client.handle_result import Record, Result
+from rayft.actors.tools.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.tools.client.server_methods import ServerMethods
+from rayft.actors.tools.client.transaction import Transaction
+from rayft.actors.tools.data_frames.frame import Frame
+
+if TYPE_CHECKING:
+    import networkx
+    import ray.data
+
+    from rayft.actors.tools.client.branch import Branch
+
+__all__ = ["Database", "Transaction", "checked_name"]
+
+# How long a transaction is retried after retryable errors.
+RETRY_SECONDS_MAX = 30.0
+# How long a notebook waits for the size of a database that it shows.
+SHOWING_SECONDS_MAX = 3.0
+_SIZE = """
+CALL () { MATCH (n) RETURN count(n) AS nodes }
+CALL () { MATCH ()-[r]->() RETURN count(r) AS relationships }
+RETURN nodes, relationships
+"""
+
+T = TypeVar("T")
+P = ParamSpec("P")
+D = TypeVar("D", bound="Database")
+# The nodes at one end of relationships: a label, and a column, columns, or columns by property.
+End = tuple[str, str | Sequence[str] | Mapping[str, str]]
+
+
+class Database(ServerMethods):
+    """A handle to a running database, as ``connect`` and ``open`` return it.
+
+    Threads may share a handle. It can be passed to Ray's tasks and actors, which then open
+    connections of their own. Methods that wait for the database have an asynchronous version whose
+    name begins with ``a``: ``await db.aquery("RETURN 1")``.
+    """
+
+    _pool: ConnectionPool
+    _aside: Aside
+    _runner: QueryRunner
+    _owned: Callable[[], None] | None
+    _origin: Database | None = None  # the handle whose connections this one shares
+
+    @classmethod
+    def _made(
+        cls, pool: ConnectionPool, name: str | None = None, owned: Callable[[], None] | None = None
+    ) -> Database:
+        self = cls()
+        self._pool = pool
+        self._aside = Aside()
+        self._runner = QueryRunner(pool, self._aside, name)
+        self._owned = owned  # releases the servers that were started for this handle
+        return self
+
+    @property
+    def name(self) -> str | None:
+        """The name of the database that this handle uses; None for the user's home database."""
+        return self._runner.database
+
+    def use(self, name: str | None) -> Database:
+        """Return a handle to another database of the same cluster, or with None to the home one.
+
+        ::
+
+            db.query("CREATE DATABASE sales IF NOT EXISTS")
+            sales = db.use("sales")
+
+        This handle goes on using its own database. The new one shares its connections and its
+        ``bookmark``, so it costs next to nothing, need not be closed, and ends when this one is
+        closed. No server is asked: if the database does not exist, its queries raise
+        ``QueryError``.
+        """
+        return self._sharing(Database, name)
+
+    def _sharing(self, kind: type[D], name: str | None) -> D:
+        self.check_open()
+        other = kind()
+        other._pool, other._aside, other._origin = self._pool, self._aside, self._origin or self
+        other._runner = QueryRunner(self._pool, self._aside, checked_name(name))
+        return other
+
+    def as_of(self, position: datetime | int | str) -> Database:
+        """Return a read-only handle to this handle's database as it was at an earlier time.
+
+        ``position`` is a moment with a time zone, an earlier value of ``bookmark``, or either as a
+        string. The database must keep its past (the option ``pastRetention``). As with ``use``, no
+        server is asked yet. ``branch`` of the new handle makes a branch that begins in that state.
+        """
+        return self.use(past_name(self.name, position))
+
+    def branch(
+        self,
+        name: str | None = None,
+        *,
+        expires_in: float | timedelta | None = 86_400,
+        replace: bool = False,
+    ) -> Branch:
+        """Create a branch of this handle's database, and return a handle to it.
+
+        ::
+
+            with db.branch() as trial:  # dropped at the end of the block
+                trial.query("MATCH (n:Draft) DETACH DELETE n")
+                print(trial.diff().data())
+                trial.merge()
+
+        Args:
+            name: by default a unique one. Other clients use the branch as ``database@name``.
+            expires_in: the seconds after which the branch drops itself, so that a program that
+                crashes leaves nothing behind. With None it stays until it is dropped.
+            replace: drop a branch that has this name already, instead of raising ``QueryError``.
+        """
+        from rayft.actors.tools.client.branch import create_branch
+
+        return create_branch(self, name, expires_in, replace)
+
+    @property
+    def bookmark(self) -> int:
+        """The newest log index that this handle has read or written.
+
+        Set it to another handle's bookmark to be sure to read that handle's writes. ``outcome``
+        takes it as ``since``.
+        """
+        return self._pool.bookmark
+
+    @bookmark.setter
+    def bookmark(self, index: int) -> None:
+        self._pool.bookmark = operator.index(index)
+
+    def seen(self, index: int) -> None:
+        """Advance ``bookmark`` to at least ``index``, so that later reads are at least that new."""
+        self.bookmark = max(self.bookmark, index)
+
+    def check_open(self) -> None:
+        """Raise ``RayftError`` if this handle was closed."""
+        self._pool.check_open()
+
+    def query(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        read: bool | str = False,
+        max_staleness: float | None = None,
+        timeout: float | None = None,
+        transaction_id: str | None = None,
+        **more: Any,
+    ) -> Result:
+        """Run a query in a transaction of its own, and return its result.
+
+        If the connection is lost, the query is sent again to another server, and is still executed
+        only once.
+
+        Args:
+            text: the query in Cypher.
+            parameters: the query's ``$`` parameters, as a mapping, or as keywords.
+            read: True if the query only reads, so that any server may answer it. A string also sets
+                the consistency: ``"linearizable"`` (the default) sees every acknowledged write,
+                ``"bookmark"`` all that this handle has seen or written, and ``"local"`` whatever
+                the server has applied.
+            max_staleness: how many seconds the server that answers a read may be behind;
+                ``math.inf`` for any. By default the servers' setting, which is 30 unless it was
+                changed.
+            timeout: the time limit in seconds.
+            transaction_id: an idempotency key of 1 to 128 bytes. A second write with the same key
+                is not executed and returns no rows. ``outcome`` looks a key up.
+
+        Raises:
+            QueryError: the query failed; see its ``retryable`` and ``outcome``.
+            ParameterError: a parameter cannot be sent.
+            NotReachable: no server has answered for a minute.
+        """
+        options = Options(read, max_staleness, timeout, transaction_id)
+        return self._runner.run(text, {**(parameters or {}), **more}, options)
+
+    run = query  # as Neo4j's driver calls it
+
+    def transaction(
+        self,
+        *,
+        read: bool | str = False,
+        max_staleness: float | None = None,
+        timeout: float | None = None,
+        transaction_id: str | None = None,
+        isolation: str | None = None,
+    ) -> Transaction:
+        """Return an explicit transaction, for use in a ``with`` or ``async with`` block.
+
+        Args:
+            isolation: "snapshot" or "serializable"; by default the servers' ``--isolation_level``.
+            read, max_staleness, timeout, transaction_id: as for ``query``.
+        """
+        self.check_open()
+        return Transaction._made(
+            self._runner, Options(read, max_staleness, timeout, transaction_id, isolation)
+        )
+
+    def execute_write(
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T:
+        """Call ``work(transaction, *args, **kwargs)`` in a transaction, and return its result.
+
+        After a retryable error, such as a conflict or the loss of the leader, ``work`` is called
+        again in a new transaction, for up to 30 seconds. Raises ``TypeError`` if ``work`` is a
+        coroutine function or a generator function.
+        """
+        return self._execute(lambda tx: work(tx, *args, **kwargs), read=False)
+
+    def execute_read(
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T:
+        """Call ``work`` as ``execute_write`` does, in a read-only transaction on any server."""
+        return self._execute(lambda tx: work(tx, *args, **kwargs), read=True)
+
+    def _execute(self, work: Callable[[Transaction], T], *, read: bool) -> T:
+        pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        while True:
+            try:
+                with self.transaction(read=read) as tx:
+                    returned = work(tx)
+                    tx._check_has_run(returned)
+                    return returned
+            except QueryError as error:
+                if not error.retryable or (pause := next(pauses, None)) is None:
+                    raise
+            time.sleep(pause)
+
+    def read(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        override_num_blocks: int | None = None,
+        timeout: float | None = None,
+        **more: Any,
+    ) -> ray.data.Dataset:
+        """Return the rows of a query as a Dataset of Ray Data, which reads them in parallel.
+
+        All read tasks see one state of the graph: that of the moment when the Dataset is executed.
+        A follower answers them, where there is one. Columns have the types of ``to_arrow``, in all
+        blocks. To find these types, the query is run once before the tasks run it.
+
+        Args:
+            text: Cypher that only reads. A query that begins with ``MATCH`` and neither sorts nor
+                aggregates is divided among the tasks; any other is read by one of them.
+            parameters: as for ``query``.
+            override_num_blocks: the number of read tasks; two for each CPU of the Ray cluster, if
+                none is given.
+            timeout: for how many seconds the servers keep that state; as long as a query may run,
+                if none is given. A task that begins later fails.
+
+        Raises ``MissingPackageError`` without Ray Data: ``pip install 'ray[data]'``.
+        """
+        from rayft.actors.tools.client.ray_datasets import read_dataset
+
+        values = {**(parameters or {}), **more}
+        dataset: ray.data.Dataset = read_dataset(self, text, values, override_num_blocks, timeout)
+        return dataset
+
+    def write(
+        self,
+        dataset: Any,
+        statement: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        concurrency: int | None = None,
+        **more: Any,
+    ) -> None:
+        """Run a statement for each row of a frame or of a Dataset of Ray Data, exactly once.
+
+        The statement finds the row as a map in ``row``::
+
+            db.write(people, "MERGE (p:Person {id: row.id}) SET p.age = row.age")
+
+        Args:
+            dataset: a frame as for ``import_nodes``, which is written in order and without Ray; or
+                a Dataset, which is written in parallel. Its tasks must give the same rows in the
+                same order if Ray runs them again.
+            statement: Cypher. The rows are written some thousand at a time, and each time all of
+                them or none.
+            parameters: as for ``query``.
+            concurrency: the greatest number of a Dataset's write tasks at a time.
+
+        If it raises, a part may have been written.
+        """
+        values = {**(parameters or {}), **more}
+        if not hasattr(dataset, "write_datasink"):
+            write_frame(self._runner, Frame.of(dataset), statement, values)
+            return
+        from rayft.actors.tools.client.ray_datasets import write_dataset
+
+        write_dataset(self, dataset, statement, values, concurrency)
+
+    def import_nodes(
+        self,
+        frame: Any,
+        label: str | Sequence[str],
+        *,
+        key: str | Sequence[str] | None = None,
+        append: bool = False,
+    ) -> ImportSummary:
+        """Make a node of each row of a frame, with its columns as properties, in bulk.
+
+        ::
+
+            db.import_nodes(people, "Person", key="email")
+
+        Args:
+            frame: a list of dictionaries, or a frame of pandas, polars (also a lazy one) or Arrow.
+                A named index counts as a column. A missing value is no property.
+            label: one, or several. Nodes are found again by the first.
+            key: the column or columns that identify a node. They get a uniqueness constraint, and
+                a row whose node exists updates it. Without a key, a row adds nothing if the graph
+                had a node with the same properties.
+            append: rows without a key always become new nodes.
+
+        Raises:
+            FrameError: a key is missing or repeats, and nothing was written; or a row cannot be
+                stored, and the rows before it may stay. The message says which.
+            QueryError, NotReachable: a part may have been written. Unless ``append`` is set, the
+                same call completes the import and doubles nothing.
+        """
+        from rayft.actors.tools.client.bulk.frame_import import import_nodes
+
+        return import_nodes(self._runner, frame, label, key, append)
+
+    def import_relationships(
+        self,
+        frame: Any,
+        type: str,
+        *,
+        start: End,
+        end: End,
+        key: str | Sequence[str] | None = None,
+        missing_nodes: Literal["raise", "create", "skip"] = "raise",
+        append: bool = False,
+    ) -> ImportSummary:
+        """Make a relationship of each row of a frame, with its other columns as properties.
+
+        ::
+
+            db.import_relationships(saw, "SAW", start=("Person", "who"), end=("Film", "film_id"))
+
+        Args:
+            start, end: ``(label, column)``, where the column holds the key that the label has a
+                uniqueness constraint for; or ``(label, {property: column, ...})``.
+            key: the columns that tell the relationships between two nodes apart, so that a row
+                updates its relationship. Name the columns of both ends if there is one at most.
+                Without a key, a row adds nothing if the graph had an equal relationship.
+            missing_nodes: what happens if a row's node does not exist: an error before the first
+                write, a new node (with the key ``id``, if its label is new), or the row is left
+                out. ``"skip"`` also leaves out rows in which an end is a missing value.
+            frame, append: as for ``import_nodes``, which also says what is raised.
+        """
+        from rayft.actors.tools.client.bulk.frame_import import import_relationships
+
+        ends = start, end
+        return import_relationships(self._runner, frame, type, ends, key, missing_nodes, append)
+
+    def import_networkx(
+        self,
+        graph: networkx.Graph,
+        *,
+        label: str | None = None,
+        type: str | None = None,
+        key: str | None = "id",
+    ) -> ImportSummary:
+        """Import a graph of NetworkX, of any of its four kinds. Attributes become properties.
+
+        An undirected edge becomes one relationship. A second import updates what the first has
+        made, except that a changed edge of a multigraph is a new one.
+
+        Args:
+            label: of all nodes. By default each has those in its attribute ``labels``, or ``Node``.
+            type: of all relationships. By default each has its attribute ``type``, or ``RELATED``.
+            key: the property for the node itself, which is a number or becomes text, as a tuple
+                does. With ``None`` it is not stored, and everything is created anew.
+
+        Raises what ``import_nodes`` raises.
+        """
+        from rayft.actors.tools.client.bulk.frame_import import import_networkx
+
+        return import_networkx(self._runner, graph, label, type, key)
+
+    def import_files(self, *paths: str | os.PathLike[str], **options: Any) -> FileImportSummary:
+        """Import files and folders as ``memgraph_ha import`` does, but without asking.
+
+        ::
+
+            print(db.import_files("shop/"))
+            db.import_files(nodes={"Person": "people.csv"}, id="email")
+
+        The files are tables (CSV, JSON, Parquet, Excel, SQLite), GraphML or Cypher scripts, which
+        this process reads. Labels, keys and relationships are guessed; the summary says how. Rows
+        that are left out cause a ``UserWarning``. The same call continues an interrupted import.
+
+        Args:
+            options: the command's flags about files, with underscores, such as ``delimiter=";"``,
+                ``mapping="shop.yaml"`` or ``undo=True``. ``start`` and ``end`` stand for ``--from``
+                and ``--to``. A flag that may be repeated takes a list or a dictionary, too.
+
+        Raises:
+            FrameError: a file cannot be imported, or leaves something open. The message says what
+                was written, and which argument decides.
+            QueryError, NotReachable: a part may have been written.
+        """
+        from rayft.actors.tools.client.bulk.file_import import import_files
+
+        return import_files(self._runner, paths, options)
+
+    def outcome(self, transaction_id: str, *, since: int | None = None) -> Record:
+        """Find out whether the write with this ``transaction_id`` was committed.
+
+        Returns a record with the id, ``outcome`` and ``bookmark``. ``outcome`` is ``"committed"``,
+        ``"not committed"`` or ``"unknown"``. "Not committed" is final: the write is refused if it
+        still arrives. "Unknown" means that the servers may have forgotten it. Pass the handle's
+        ``bookmark`` from before the write as ``since`` to make that answer rare.
+
+        The same in Cypher is SHOW TRANSACTION OUTCOME. Raises ``QueryError`` if no leader answers.
+        """
+        return self._runner.outcome(transaction_id, since).single()
+
+    def changes(
+        self,
+        since: str | None = None,
+        selectors: Sequence[Mapping[str, Any]] = (),
+        *,
+        wait: float | None = None,
+    ) -> Changes:
+        """Iterate over the committed changes of the graph, each once despite failovers.
+
+        Change data capture must be on: ``ALTER DATABASE name SET OPTION txLogEnrichment 'FULL'``.
+
+        Args:
+            since: the ``id`` of the last change that was seen, or ``"earliest"`` for all that are
+                kept. By default changes from now on.
+            selectors: which changes to return, as for ``db.cdc.query``. By default all.
+            wait: end after so many seconds without a change; with 0, at the newest change. By
+                default it goes on for ever.
+
+        Raises:
+            QueryError: capturing is off, or ``since`` is not valid or too old.
+        """
+
+        query = partial(self.query, read=True)
+        return Changes._made(query, self._aside, since, selectors, wait)
+
+    def backup(
+        self, path: str | Path, *, users: bool = False, branches: bool = False
+    ) -> BackupHead:
+        """Write a backup to a file, and return a description of its contents.
+
+        The backup holds the database that this handle names, or all databases if it names none.
+        They stay in service. The backup shows one moment, and includes all that this handle has
+        seen or written. An existing file is replaced only when the new one is complete. Raises
+        ``QueryError`` or ``BackupRefused``.
+
+        Args:
+            users: also save users, the hashes of their passwords, roles and privileges.
+            branches: also save the branches of the databases.
+        """
+        wanted = Wanted(users, branches)
+        rows = self.use(self.name or SYSTEM_DATABASE).query("BACKUP DATABASE", wanted.parameters())
+        return receive_backup(
+            Path(path), checked_rows(with_progress(row["part"] for row in rows), wanted)
+        )
+
+    def restore(
+        self,
+        path: str | Path,
+        *,
+        replace: bool = False,
+        source: str | None = None,
+        users: bool = False,
+        branches: bool = False,
+    ) -> BackupHead:
+        """Restore a backup file, and return a description of it.
+
+        If this handle names a database, the backup's graph becomes that of this database. Otherwise
+        all databases of the backup are restored under their own names. A missing database is
+        created, and each one changes atomically on all servers. Denials come back with the data; if
+        some cannot, a ``UserWarning`` says who can read it now.
+
+        Args:
+            replace: whether a database that is not empty may be overwritten.
+            source: restore only this database of a backup that has several.
+            users: also restore users, roles and privileges. Existing users keep their passwords.
+            branches: also restore the branches of the databases.
+
+        Raises:
+            BackupRefused: the file is damaged, or lacks the database. Nothing was changed.
+            QueryError: if its ``outcome`` is "not done", nothing was changed.
+            PartlyRestored: the message says which databases were restored.
+        """
+
+        def run(database: str, statement: str, parameters: dict[str, Any]) -> list[Record]:
+            return self.use(database).query(statement, parameters).all()
+
+        saved = SavedBackup(Path(path))
+        target = "" if self.name in (None, SYSTEM_DATABASE) else str(self.name)
+        restored = restore_backup(
+            saved, run, Choice(source or "", target, replace, users, branches)
+        )
+        for text in restored.warnings:
+            warnings.warn(text, stacklevel=2)
+        return restored.head
+
+    def register(
+        self,
+        function: Callable[..., Any],
+        /,
+        name: str | None = None,
+        *,
+        columns: Sequence[str] | Mapping[str, type] | None = None,
+        right: str = "read",
+    ) -> str:
+        """Make a Python function callable from Cypher on all servers, and return its name there.
+
+        A generator function becomes a procedure (``CALL name(...) YIELD ...``), any other a scalar
+        function, called once for each row. It replaces what has the same name, for statements that
+        begin later, and stays until ``unregister``. The servers need ``--allow_user_functions``,
+        and whatever the function imports.
+
+        Args:
+            name: the name in Cypher, which may have dots. By default the function's own.
+            columns: a procedure's column names, or a mapping of them to types; each row is a tuple
+                of values, or a dictionary. Without them there is one, ``value``.
+            right: what a user needs to call it: read, write, load, schema or administer.
+
+        Raises:
+            ValueError: the function cannot be called from Cypher.
+            QueryError: the database refused the registration.
+        """
+        from rayft.actors.database.execution.user_code import make_registration
+
+        if inspect.iscoroutinefunction(function) or inspect.isasyncgenfunction(function):
+            raise ValueError("Cypher cannot call an async function: define it without async")
+        name, registration = make_registration(function, name, columns, right)
+        self._register(name, registration)
+        return name
+
+    def unregister(self, name: str) -> None:
+        """Remove a registered function. Raises ``QueryError`` if there is none of that name."""
+        self._register(name, b"")
+
+    def _register(self, name: str, registration: bytes) -> None:
+        values = {"name": name, "registration": registration}
+        self.query("CALL rayft.handle.register($name, $registration)", values)
+
+    def serve(self, port: int = 0) -> str:
+        """Serve a database of ``open`` to other clients, and return its ``bolt://`` address.
+
+        Neo4j's drivers, the commands and browsers (``http://``) then reach it at that port of
+        127.0.0.1, by default a free one, until it is closed. They need no password. A second call
+        returns the same address. Raises ``ConfigurationError`` if the port cannot be used.
+        """
+        return self._pool.serve(port)
+
+    def close(self) -> None:
+        """Close the handle's connections. A database of this program stops with its last handle.
+
+        A handle that ``use`` has returned has no connections of its own, so this does nothing.
+        """
+        if self._origin is not None:
+            return
+        self._pool.close()
+        self._aside.close()
+        owned, self._owned = self._owned, None
+        if owned is not None:
+            owned()
+
+    def __enter__(self) -> Database:
+        return self
+
+    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+        self.close()
+
+    # ----------------------------------------------------------------- for await
+
+    async def aquery(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        read: bool | str = False,
+        max_staleness: float | None = None,
+        timeout: float | None = None,
+        transaction_id: str | None = None,
+        **more: Any,
+    ) -> Result:
+        """Run a query as ``query`` does, without blocking the event loop."""
+        options = Options(read, max_staleness, timeout, transaction_id)
+        values = {**(parameters or {}), **more}
+        return await self._aside.aside(lambda: self._runner.run(text, values, options))
+
+    @overload
+    async def aexecute_write(
+        self,
+        work: Callable[Concatenate[Transaction, P], Coroutine[Any, Any, T]],
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> T: ...
+
+    @overload
+    async def aexecute_write(
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
+
+    async def aexecute_write(
+        self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
+    ) -> Any:
+        """Call ``work`` as ``execute_write`` does, without blocking the event loop.
+
+        ``work`` is an ``async def`` function, or else it runs in a thread.
+        """
+        return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=False)
+
+    @overload
+    async def aexecute_read(
+        self,
+        work: Callable[Concatenate[Transaction, P], Coroutine[Any, Any, T]],
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> T: ...
+
+    @overload
+    async def aexecute_read(
+        self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
+    ) -> T: ...
+
+    async def aexecute_read(
+        self, work: Callable[Concatenate[Transaction, P], Any], *args: P.args, **kwargs: P.kwargs
+    ) -> Any:
+        """Call ``work`` as ``execute_read`` does, without blocking the event loop.
+
+        ``work`` is an ``async def`` function, or else it runs in a thread.
+        """
+        return await self._aexecute(lambda tx: work(tx, *args, **kwargs), read=True)
+
+    async def _aexecute(self, work: Callable[[Transaction], Any], *, read: bool) -> Any:
+        pauses = retry_pauses(time.monotonic() + RETRY_SECONDS_MAX)
+        while True:
+            try:
+                async with self.transaction(read=read) as tx:
+                    returned = await self._aside.aside(partial(work, tx))
+                    while inspect.iscoroutine(returned):
+                        returned = await returned
+                    tx._check_has_run(returned)
+                    return returned
+            except QueryError as error:
+                if not error.retryable or (pause := next(pauses, None)) is None:
+                    raise
+            await asyncio.sleep(pause)
+
+    async def aread(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        override_num_blocks: int | None = None,
+        timeout: float | None = None,
+        **more: Any,
+    ) -> ray.data.Dataset:
+        """Return a Dataset as ``read`` does, without blocking the event loop."""
+        values, blocks = {**(parameters or {}), **more}, override_num_blocks
+        return await self._aside.aside(
+            lambda: self.read(text, values, override_num_blocks=blocks, timeout=timeout)
+        )
+
+    async def awrite(
+        self,
+        dataset: Any,
+        statement: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        concurrency: int | None = None,
+        **more: Any,
+    ) -> None:
+        """Write a frame or a Dataset as ``write`` does, without blocking the event loop."""
+        values = {**(parameters or {}), **more}
+        await self._aside.aside(
+            lambda: self.write(dataset, statement, values, concurrency=concurrency)
+        )
+
+    async def aimport_nodes(
+        self,
+        frame: Any,
+        label: str | Sequence[str],
+        *,
+        key: str | Sequence[str] | None = None,
+        append: bool = False,
+    ) -> ImportSummary:
+        """Import nodes as ``import_nodes`` does, without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.import_nodes(frame, label, key=key, append=append)
+        )
+
+    async def aimport_relationships(
+        self,
+        frame: Any,
+        type: str,
+        *,
+        start: End,
+        end: End,
+        key: str | Sequence[str] | None = None,
+        missing_nodes: Literal["raise", "create", "skip"] = "raise",
+        append: bool = False,
+    ) -> ImportSummary:
+        """Import rows as ``import_relationships`` does, without blocking the event loop."""
+        work = partial(self.import_relationships, frame, type, start=start, end=end, key=key)
+        return await self._aside.aside(lambda: work(missing_nodes=missing_nodes, append=append))
+
+    async def aimport_networkx(
+        self,
+        graph: networkx.Graph,
+        *,
+        label: str | None = None,
+        type: str | None = None,
+        key: str | None = "id",
+    ) -> ImportSummary:
+        """Import a graph as ``import_networkx`` does, without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.import_networkx(graph, label=label, type=type, key=key)
+        )
+
+    async def aimport_files(
+        self, *paths: str | os.PathLike[str], **options: Any
+    ) -> FileImportSummary:
+        """Import files as ``import_files`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.import_files(*paths, **options))
+
+    async def abranch(
+        self,
+        name: str | None = None,
+        *,
+        expires_in: float | timedelta | None = 86_400,
+        replace: bool = False,
+    ) -> Branch:
+        """Create a branch as ``branch`` does: ``async with await db.abranch() as trial``."""
+        work = partial(self.branch, name, expires_in=expires_in, replace=replace)
+        return await self._aside.aside(work)
+
+    async def aoutcome(self, transaction_id: str, *, since: int | None = None) -> Record:
+        """Look up a write's outcome as ``outcome`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.outcome(transaction_id, since=since))
+
+    async def achanges(
+        self,
+        since: str | None = None,
+        selectors: Sequence[Mapping[str, Any]] = (),
+        *,
+        wait: float | None = None,
+    ) -> Changes:
+        """Return the changes as ``changes`` does, for use with ``async for``."""
+        return await self._aside.aside(lambda: self.changes(since, selectors, wait=wait))
+
+    async def abackup(
+        self, path: str | Path, *, users: bool = False, branches: bool = False
+    ) -> BackupHead:
+        """Write a backup as ``backup`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.backup(path, users=users, branches=branches))
+
+    async def arestore(
+        self,
+        path: str | Path,
+        *,
+        replace: bool = False,
+        source: str | None = None,
+        users: bool = False,
+        branches: bool = False,
+    ) -> BackupHead:
+        """Restore a backup as ``restore`` does, without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.restore(
+                path, replace=replace, source=source, users=users, branches=branches
+            )
+        )
+
+    async def aregister(
+        self,
+        function: Callable[..., Any],
+        /,
+        name: str | None = None,
+        *,
+        columns: Sequence[str] | Mapping[str, type] | None = None,
+        right: str = "read",
+    ) -> str:
+        """Register a function as ``register`` does, without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.register(function, name, columns=columns, right=right)
+        )
+
+    async def aunregister(self, name: str) -> None:
+        """Remove a function as ``unregister`` does, without blocking the event loop."""
+        await self._aside.aside(lambda: self.unregister(name))
+
+    async def aserve(self, port: int = 0) -> str:
+        """Open a port as ``serve`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.serve(port))
+
+    async def aclose(self) -> None:
+        """Close the handle as ``close`` does, without blocking the event loop."""
+        await asyncio.to_thread(self.close)
+
+    async def __aenter__(self) -> Database:
+        return self
+
+    async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
+        await self.aclose()
+
+    # ----------------------------------------------------------------- inside
+
+    def __repr__(self) -> str:
+        place = "closed" if self._pool.closed else self._pool.location or "not connected yet"
+        return f"<{type(self).__name__} {self.name or '(home)'}: {place}>"
+
+    def _repr_html_(self) -> str:
+        """Render the database's name, size and address for a notebook."""
+        name = self.name or "(home)"
+        try:
+            result = self.query(_SIZE, read="bookmark", timeout=SHOWING_SECONDS_MAX)
+            size = "{:,} nodes, {:,} relationships".format(*result.single())
+            name = result.summary.get("db", name)
+        except RayftError as error:
+            size = str(error)
+        place = escape(self._pool.location)
+        return f"<b>Rayft database {escape(name)}</b><br>{escape(size)}<br>{place}"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        """Pickle the handle so that a process on any host gets a handle to the same database."""
+        state = self._pool.portable_place(self._access), self.bookmark
+        return _reconnected, state if self.name is None else (*state, self.name)
+
+    def _access(self) -> Endpoint | None:
+        """Ask for an endpoint with a secret, which only clients without a password get."""
+        try:
+            row = self.use(None).query("CALL rayft.handle.access()", read=True).single()
+        except QueryError:
+            return None
+        return secret_endpoint(*row)
+
+
+def _reconnected(place: Place, bookmark: int, name: str | None = None) -> Database:
+    database = Database._made(ConnectionPool(place), name)
+    database.bookmark = bookmark
+    return database
+
+
+def checked_name(name: str | None) -> str | None:
+    """Refuse an empty name, which Bolt would take for the home database."""
+    if name is not None and not (isinstance(name, str) and name):
+        raise ValueError(f"{name!r} is not the name of a database; None means the home database")
+    return name

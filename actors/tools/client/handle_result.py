@@ -1,0 +1,543 @@
+"""What a query gives to a program: records, fetched as they are read.
+
+``Rows`` is one result on a Bolt connection; ``Result`` is what the program has of it. The first
+rows are there when a query returns, all others come while they are read: outside of transactions
+the server sends them one after another, as fast as they are taken; inside, where results share a
+connection, by the thousand.
+
+Every way to read a result takes rows from one queue. So a program may mix them, and gets each row
+once. A result that lacks rows raises an error at each later read; it never just ends. Only the
+conversions, such as ``to_pandas``, keep what they have taken, so that a second call gives the same.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import warnings
+from collections import deque
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager
+from itertools import islice
+from math import inf
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
+
+from rayft.actors.tools.client.bolt_connection import BoltConnection, Refused, has_rows, is_columns
+from rayft.actors.tools.client.errors import ResultError
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.data_frames.networkx_graphs import entities_in, networkx_graph
+from rayft.bolt.columns import decode_columns, row_count
+from rayft.bolt.hydration import graph_hook
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import StructureHook, unpack
+from rayft.graph.values import Node, Relationship
+
+if TYPE_CHECKING:
+    import networkx
+    import pandas
+    import polars
+    import pyarrow
+
+    from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
+
+__all__ = ["Record", "Result", "Rows", "Runner"]
+
+FIRST_ROWS = 1_000
+# The greatest number of rows in one batch of a result.
+BATCH_ROWS_MAX = 5_000
+
+T = TypeVar("T")
+
+
+class Record(Sequence[Any]):
+    """One row of a result. Index it by position or by column name, as in ``record["name"]``."""
+
+    __slots__ = ("_fields", "_values")
+
+    def __init__(self, fields: Mapping[str, int], values: list[Any]) -> None:
+        self._fields = fields
+        self._values = values
+
+    def __getitem__(self, key: Any) -> Any:
+        return self._values[self._fields[key] if isinstance(key, str) else key]
+
+    def __len__(self) -> int:
+        return len(self._values)
+
+    def __iter__(self) -> Iterator[Any]:
+        return iter(self._values)
+
+    def get(self, key: str, default: Any = None) -> Any:
+        """Return the value of the column ``key``, or ``default`` if there is no such column."""
+        return self._values[self._fields[key]] if key in self._fields else default
+
+    def value(self, key: int | str = 0, default: Any = None) -> Any:
+        """Return the value at a position or of a column name, or ``default`` if there is none."""
+        try:
+            return self[key]
+        except LookupError:
+            return default
+
+    def keys(self) -> list[str]:
+        """Return the names of the columns."""
+        return list(self._fields)
+
+    def values(self) -> list[Any]:
+        """Return the row's values in the order of the columns."""
+        return list(self._values)
+
+    def items(self) -> list[tuple[str, Any]]:
+        """Return the row as a list of (column name, value) pairs."""
+        return list(zip(self._fields, self._values, strict=True))
+
+    def data(self) -> dict[str, Any]:
+        """Return the row as a dictionary from column names to values."""
+        return dict(self.items())
+
+    def __eq__(self, other: object) -> bool:
+        if isinstance(other, Record):
+            return self._values == other._values and self.keys() == other.keys()
+        return NotImplemented
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __repr__(self) -> str:
+        return f"<Record {' '.join(f'{k}={v!r}' for k, v in self.items())}>"
+
+
+class Runner(Protocol):
+    """Runs blocking work in a thread, so that a coroutine can await it."""
+
+    async def aside(self, work: Callable[[], T]) -> T: ...
+
+
+class Rows:
+    """The rows of one result on a connection, as messages.
+
+    Args:
+        count: how many rows are requested at a time, or -1 for all.
+        qid: the result's number in its transaction, else -1.
+        ended: is called once: when all is received, when it fails, or when nobody wants the rest.
+    """
+
+    done = True  # for the finalizer, if ``__init__`` was interrupted
+
+    def __init__(
+        self, connection: BoltConnection, count: int, qid: int, ended: Callable[[Rows], None]
+    ) -> None:
+        self.connection = connection
+        self.summary: dict[str, Any] = {}
+        self._count = count
+        self._qid = qid
+        self._ended = ended
+        self._kept: deque[bytes] = deque()
+        self._received = 0  # rows
+        self._incomplete = ""  # why the rest of the rows cannot be received
+        self._ask_no_more(False)
+        self.done = False
+
+    @property
+    def answers(self) -> int:
+        """The number of answers that the server still owes for this result."""
+        return int(self._asked)
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether ``next`` has given all rows."""
+        return self.done and not self._kept
+
+    def _ask_no_more(self, received: bool) -> None:
+        """Record whether all requested rows have been ``received``, or are on their way."""
+        self._asked = not received
+        if self._qid >= 0:  # other requests may come on this connection: these rows are first
+            self.connection.before_sending = None if received else self._settle
+
+    def _settle(self) -> None:
+        while self._asked:
+            self._receive()
+
+    def keep(self, rows: int) -> None:
+        """Receive and buffer up to ``rows`` of the requested rows before the program reads them."""
+        while self._asked and self._received < rows:
+            self._receive()
+
+    def next(self) -> list[bytes]:
+        """Return the next RECORD messages or COLUMNS message; an empty list at the end."""
+        while not self._kept:
+            if self._incomplete:
+                raise ResultError(self._incomplete)
+            if self.done:
+                break
+            if not self._asked:
+                self.connection.pull(self._count, self._qid)
+                self._ask_no_more(False)
+            self._receive()
+        kept = self._kept
+        if kept and is_columns(kept[0]):
+            return [kept.popleft()]
+        rows: list[bytes] = []
+        while kept and len(rows) < BATCH_ROWS_MAX and not is_columns(kept[0]):
+            rows.append(kept.popleft())
+        return rows
+
+    def discard(self) -> None:
+        """Tell the server to drop the rows that have not been asked for, before a commit."""
+        self._settle()
+        if not self.done:
+            self.connection.discard(self._qid)
+            self.connection.succeeded()
+
+    def detach(self) -> None:
+        """Stop using the connection, because the transaction has ended and others may reuse it."""
+        if not self.done:
+            self._incomplete = "the transaction has ended before all rows of this result were read"
+
+    def abandon(self) -> None:
+        """Stop the statement if it still runs. Any thread may call this."""
+        if not (self.done or self._incomplete):
+            self.connection.abort()
+
+    def _receive(self) -> None:
+        try:
+            body = self.connection.next_message()
+            if has_rows(body):
+                self._kept.append(body)
+                if is_columns(body):
+                    self._received += row_count(body)
+                    return
+                others = self.connection.rows_at_hand(BATCH_ROWS_MAX - 1)
+                self._kept += others
+                self._received += 1 + len(others)
+                return
+            self._ask_no_more(True)
+            summary = self.connection.answer(body)
+        except BaseException as error:
+            self._incomplete = f"the rest of this result is lost: {str(error) or repr(error)}"
+            if not isinstance(error, Refused):  # bytes may be lost, and answers are outstanding
+                self.connection.abort()
+            self._ask_no_more(True)
+            self._end()
+            raise
+        if not summary.get("has_more"):
+            self.summary = with_notifications(summary)
+            self._end()
+
+    def _end(self) -> None:
+        if not self.done:
+            self.done = True
+            self._ended(self)
+
+    def __del__(self) -> None:
+        self._end()
+
+
+def with_notifications(summary: dict[str, Any]) -> dict[str, Any]:
+    """Add ``notifications`` in Neo4j's older form to a summary that has GQL status objects."""
+    notifications = [
+        {
+            "code": status["neo4j_code"],
+            "title": status.get("title", ""),
+            "description": status.get("description", ""),
+            "severity": status.get("diagnostic_record", {}).get("_severity", ""),
+            "category": status.get("diagnostic_record", {}).get("_classification", ""),
+        }
+        for status in summary.get("statuses", ())
+        if "neo4j_code" in status
+    ]
+    return {"notifications": notifications, **summary} if notifications else summary
+
+
+class Result:
+    """The rows of a query, which are fetched as they are read.
+
+    Iterate over a result, or use ``batches``, ``all`` or ``single``. Each row is returned only
+    once. ``fields`` has the names of the columns.
+    """
+
+    fields: list[str]
+    _rows: Rows
+    _runner: Runner
+    _failure: Callable[[Exception], Exception]  # translates an error of the connection
+    _lock: AbstractContextManager[Any]  # held while a thread uses the connection
+    _index: dict[str, int]
+    _hook: StructureHook
+    _unread: deque[Record]  # decoded, and not handed out yet
+    _cancelled: bool
+    _taken: int  # rows that have left the connection
+    _columns: ArrowColumns | None  # what a conversion to a table has taken
+    _entities: list[Node | Relationship] | None  # what ``to_networkx`` has taken
+
+    @classmethod
+    def _made(
+        cls,
+        fields: list[str],
+        rows: Rows,
+        runner: Runner,
+        failure: Callable[[Exception], Exception],
+        lock: AbstractContextManager[Any],
+    ) -> Result:
+        self = cls()
+        self.fields, self._rows, self._runner, self._failure = fields, rows, runner, failure
+        self._lock = lock
+        self._index = {name: i for i, name in enumerate(fields)}
+        self._hook = graph_hook(rows.connection.dialect)
+        self._unread = deque()
+        self._cancelled = False
+        self._taken = 0
+        self._columns = self._entities = None
+        return self
+
+    @property
+    def summary(self) -> dict[str, Any]:
+        """The metadata that the database sends after the last row.
+
+        Its entry ``"stats"`` counts the changes that the query has made.
+        """
+        return self._rows.summary
+
+    @summary.setter
+    def summary(self, summary: dict[str, Any]) -> None:
+        self._rows.summary = summary
+
+    def _fetch(self, count: int = 1) -> bool:
+        """Queue at least ``count`` records if there are so many; return whether any is queued."""
+        with self._lock:
+            while len(self._unread) < count and self._reading(self._fetch_batch):
+                pass
+            return bool(self._unread)
+
+    def _fetch_batch(self) -> bool:
+        if bodies := self._next_bodies():
+            index = self._index
+            self._unread += [Record(index, row) for row in self._decode(bodies)]
+        return bool(bodies)
+
+    def _reading(self, read: Callable[[], T]) -> T:
+        """Call ``read``. If that is interrupted, the rows that it has taken are lost."""
+        try:
+            return read()
+        except (KeyboardInterrupt, SystemExit):
+            self._abandon()
+            raise
+
+    def _abandon(self) -> None:
+        self._cancelled = True
+        self._rows.abandon()
+
+    def _decode(self, bodies: list[bytes]) -> list[list[Any]]:
+        if is_columns(bodies[0]):
+            _, columns = decode_columns(bodies[0], self._rows.connection.dialect)
+            return list(map(list, zip(*(column.values() for column in columns), strict=True)))
+        hook = self._hook
+        return [unpack(body, 2, RESULTS, hook)[0] for body in bodies]
+
+    def _next_bodies(self) -> list[bytes]:
+        if self._cancelled:
+            raise ResultError(
+                "rows of this result are lost: reading it was cancelled or interrupted"
+            )
+        with self._lock:
+            try:
+                bodies = self._rows.next()
+            except ResultError:
+                raise
+            except Exception as error:
+                raise self._failure(error) from error
+            self._taken += row_count(bodies[0]) if bodies and is_columns(bodies[0]) else len(bodies)
+            return bodies
+
+    def _take_unread(self) -> list[Record]:
+        with self._lock:
+            records = list(self._unread)
+            self._unread.clear()
+            return records
+
+    def keys(self) -> list[str]:
+        """Return the names of the columns."""
+        return list(self.fields)
+
+    def batches(self) -> Iterator[list[Record]]:
+        """Yield the unread rows in lists of some thousand records."""
+        while self._fetch():
+            yield self._take_unread()
+
+    def __iter__(self) -> Iterator[Record]:
+        unread = self._unread
+        while unread or self._fetch():
+            yield unread.popleft()
+
+    def all(self) -> list[Record]:
+        """Return the unread rows as a list of records."""
+        return self._reading(lambda: [record for batch in self.batches() for record in batch])
+
+    def data(self) -> list[dict[str, Any]]:
+        """Return the unread rows as a list of dictionaries."""
+        return self._reading(lambda: [record.data() for record in self])
+
+    def single(self) -> Record:
+        """Return the only row.
+
+        Raises ``ResultError``, and consumes nothing, if there is not exactly one.
+        """
+        self._fetch(2)
+        if len(self._unread) != 1:
+            raise ResultError(
+                f"one row was expected, but there {'are more' if self._unread else 'is none'}"
+            )
+        return self._unread.popleft()
+
+    def to_arrow(self) -> pyarrow.Table:
+        """Return the unread rows as a table of Apache Arrow.
+
+        docs/guides/python.md says which type each value gets. Like the other conversions, this
+        raises ``MissingPackageError`` if a package is not installed. Each later call of this
+        method, ``to_pandas`` or ``to_polars`` gives the same rows again.
+        """
+        return self._gathered().table()
+
+    def _gathered(self) -> ArrowColumns:
+        with self._lock:
+            if self._columns is None:
+                self._warn_if_read()
+                self._columns = self._reading(lambda: next(self._arrow_batches()))
+            return self._columns
+
+    def _warn_if_read(self) -> None:
+        if self._taken and not self._unread and self._rows.is_exhausted:
+            warnings.warn(
+                "all rows of this result have been read, so none is left to convert. Run the "
+                "query again",
+                stacklevel=4,
+            )
+
+    def _arrow_batches(
+        self, rows: float = inf, types: Sequence[Any] = ()
+    ) -> Iterator[ArrowColumns]:
+        """Gather the unread rows, and yield whenever there are ``rows`` of them, and at the end.
+
+        The caller takes or drops the rows each time. ``types``: see ``ArrowColumns``.
+        """
+        from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
+
+        columns = ArrowColumns(self.fields, types)
+        yielded = False
+        columns.add_rows([record.values() for record in self._take_unread()])
+        while bodies := self._next_bodies():
+            if is_columns(bodies[0]):
+                columns.add_columns(*decode_columns(bodies[0], self._rows.connection.dialect))
+            else:
+                columns.add_rows(self._decode(bodies))
+            if columns.rows >= rows:
+                yield columns
+                yielded = True
+        if columns.rows or not yielded:
+            yield columns
+
+    def to_pandas(self) -> pandas.DataFrame:
+        """Return the unread rows as a DataFrame of pandas. This needs pandas and pyarrow."""
+        needed("pandas")
+        frame: pandas.DataFrame = self._gathered().frame()
+        return frame
+
+    to_df = to_pandas  # as Neo4j's driver calls it
+
+    def to_polars(self) -> polars.DataFrame:
+        """Return the unread rows as a DataFrame of polars. This needs polars and pyarrow."""
+        frame: polars.DataFrame = needed("polars").from_arrow(self.to_arrow())
+        return frame
+
+    def to_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
+        """Return the result's nodes, relationships and paths as a graph of NetworkX.
+
+        Keys are ids. Properties are attributes, and so are a node's ``labels`` and a relationship's
+        ``type``; a property of that name gets an underscore: ``type_``. A later call gives the same
+        graph again.
+
+        Args:
+            flat: attributes are only text, numbers and truth values, so that NetworkX can write
+                the graph to files: labels are ``":Person:Writer"``, lists are JSON, and dates are
+                ISO 8601. Otherwise labels are a tuple, and properties are as in a record.
+        """
+        needed("networkx")
+        return networkx_graph(self._gathered_entities(), flat=flat)
+
+    def _gathered_entities(self) -> list[Node | Relationship]:
+        with self._lock:
+            if self._entities is None:
+                self._warn_if_read()
+                values = (value for record in self for value in record)
+                self._entities = self._reading(lambda: entities_in(values))
+            return self._entities
+
+    def _repr_html_(self) -> str:
+        """Render the first unread rows and their graph for a notebook, leaving them unread."""
+        from rayft.actors.tools.data_frames.notebook import ROWS_MAX, result_html
+
+        with self._lock:
+            self._fetch(ROWS_MAX + 1)
+            rows = [record.values() for record in islice(self._unread, ROWS_MAX + 1)]
+            read = self._taken - len(self._unread)
+        return result_html(self.fields, rows, read, self.summary.get("stats", {}))
+
+    def __repr__(self) -> str:
+        return f"<Result fields={self.fields}>"
+
+    def consume(self) -> dict[str, Any]:
+        """Skip the unread rows, and return the ``summary``."""
+        for _ in self.batches():
+            pass
+        return self.summary
+
+    async def abatches(self) -> AsyncIterator[list[Record]]:
+        """Yield lists of records as ``batches`` does, without blocking the event loop."""
+        while await self._afetch():
+            yield self._take_unread()
+
+    async def __aiter__(self) -> AsyncIterator[Record]:
+        unread = self._unread
+        while unread or await self._afetch():
+            yield unread.popleft()
+
+    async def _afetch(self) -> bool:
+        return bool(self._unread) or await self._runner.aside(self._fetch)
+
+    async def _read_rest(self, read: Callable[[], T]) -> T:
+        """Run ``read`` in a thread. If that is cancelled, the rows that it has taken are lost."""
+        try:
+            return await self._runner.aside(read)
+        except asyncio.CancelledError:
+            self._abandon()
+            raise
+
+    async def aall(self) -> list[Record]:
+        """Return the unread rows as ``all`` does, without blocking the event loop."""
+        return await self._read_rest(self.all)
+
+    async def adata(self) -> list[dict[str, Any]]:
+        """Return dictionaries as ``data`` does, without blocking the event loop."""
+        return await self._read_rest(self.data)
+
+    async def asingle(self) -> Record:
+        """Return the only row as ``single`` does, without blocking the event loop."""
+        return await self._read_rest(self.single)
+
+    async def ato_arrow(self) -> pyarrow.Table:
+        """Return a table as ``to_arrow`` does, without blocking the event loop."""
+        return await self._read_rest(self.to_arrow)
+
+    async def ato_pandas(self) -> pandas.DataFrame:
+        """Return a DataFrame as ``to_pandas`` does, without blocking the event loop."""
+        return await self._read_rest(self.to_pandas)
+
+    ato_df = ato_pandas
+
+    async def ato_polars(self) -> polars.DataFrame:
+        """Return a DataFrame as ``to_polars`` does, without blocking the event loop."""
+        return await self._read_rest(self.to_polars)
+
+    async def ato_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
+        """Return a graph as ``to_networkx`` does, without blocking the event loop."""
+        return await self._read_rest(lambda: self.to_networkx(flat=flat))
+
+    async def aconsume(self) -> dict[str, Any]:
+        """Skip the unread rows as ``consume`` does, without blocking the event loop."""
+        return await self._read_rest(self.consume)

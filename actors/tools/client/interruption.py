@@ -1,0 +1,171 @@
+"""What happens to a statement when its caller is interrupted, or its coroutine is cancelled.
+
+The exception must not leave the handle while the statement can still change data unnoticed. So the
+handle hangs up, which makes the gateway cancel the statement, and then asks for the outcome of its
+idempotency key. That question passes through the leader's queue of writes and rules the key out,
+so its answer is final. The answer becomes a note of the exception.
+
+A key that the program has chosen is not ruled out, because the program may want to try again with
+it. The handle then asks for an unused key, which only waits until the cancellation has taken
+effect. A command, such as DROP DATABASE, cannot be cancelled, so its answer is awaited.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from contextvars import ContextVar
+
+from rayft.actors.base.bookmarks import bookmark_of, index_of
+from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Refused
+from rayft.actors.tools.client.connection_pool import ConnectionPool
+from rayft.actors.tools.client.parameters import packed
+from rayft.bolt import status as codes
+from rayft.bolt.errors import BoltError
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+
+__all__ = [
+    "COMMITTED",
+    "ENDING_SECONDS_MAX",
+    "ROLLED_BACK",
+    "STOPPED",
+    "UNKNOWN",
+    "WORK",
+    "GivenUp",
+    "Work",
+    "attach",
+    "await_command",
+    "check_not_given_up",
+    "detach",
+    "end_write",
+]
+
+# How long an interrupted call may take to end its statement. A second interrupt ends the wait.
+ENDING_SECONDS_MAX = 10.0
+
+NOT_DONE = "Rayft: the interrupted statement was stopped. Nothing of it was done."
+ROLLED_BACK = "Rayft: the interrupted transaction was rolled back. Nothing of it was done."
+COMMITTED = "Rayft: it was too late to stop the statement. What it has written is committed."
+STOPPED = (
+    "Rayft: the interrupted statement was stopped. What it had committed by then stays; check the "
+    "data, or ask outcome() for its transaction_id."
+)
+UNKNOWN = (
+    "Rayft: the database has not confirmed the end of the interrupted statement. It may have been "
+    "committed, or may still be; check the data."
+)
+
+
+class GivenUp(BaseException):
+    """Ends the work of a thread whose coroutine was cancelled, as Ctrl-C ends a blocking call."""
+
+
+class Work:
+    """Blocking work that a coroutine waits for, and may give up. Thread-safe."""
+
+    def __init__(self) -> None:
+        self.given_up = False
+        self.may_have_written = False  # so a cancelled coroutine waits for the outcome
+        self._connection: BoltConnection | None = None
+        self._lock = threading.RLock()  # a result's finalizer may interrupt its holder
+
+    def attach(self, connection: BoltConnection | None, *, writes: bool) -> None:
+        """Note a request before it is sent, and where to hang up on it. Raises ``GivenUp``."""
+        with self._lock:
+            if self.given_up:
+                raise GivenUp
+            self._connection = connection
+            self.may_have_written |= writes
+
+    def detach(self, connection: BoltConnection) -> None:
+        """Forget a connection, which others may use from now on."""
+        with self._lock:
+            if self._connection is connection:
+                self._connection = None
+
+    def give_up(self) -> None:
+        """Stop the request that is under way, which wakes the thread, and refuse further ones."""
+        with self._lock:
+            self.given_up = True
+            if self._connection is not None:
+                self._connection.hang_up()
+
+
+WORK: ContextVar[Work | None] = ContextVar("work", default=None)
+
+
+def attach(connection: BoltConnection | None, *, writes: bool = False) -> None:
+    """Call ``Work.attach``, if a coroutine waits for this thread."""
+    if (work := WORK.get()) is not None:
+        work.attach(connection, writes=writes)
+
+
+def detach(connection: BoltConnection) -> None:
+    """Call ``Work.detach``, if a coroutine waits for this thread."""
+    if (work := WORK.get()) is not None:
+        work.detach(connection)
+
+
+def check_not_given_up() -> None:
+    """Raise ``GivenUp`` if the coroutine that waits for this thread was cancelled."""
+    if (work := WORK.get()) is not None and work.given_up:
+        raise GivenUp
+
+
+def await_command(connection: BoltConnection) -> str:
+    """Wait for the answer to an interrupted command, and return the note on its outcome."""
+    try:
+        connection.limit_waiting(ENDING_SECONDS_MAX)
+        connection.succeeded()
+    except Refused as error:
+        return UNKNOWN if error.code == codes.COMMIT_OUTCOME_UNKNOWN else NOT_DONE
+    except (ConnectionLost, BoltError):
+        return UNKNOWN
+    finally:
+        connection.abort()
+    return COMMITTED
+
+
+def end_write(
+    pool: ConnectionPool,
+    connection: BoltConnection,
+    database: str | None,
+    key: str,
+    since: int,
+    *,
+    has_key: bool,
+) -> str:
+    """End an interrupted write for good, and return the note on its outcome.
+
+    ``key`` is the write's own if it ``has_key``, and else an unused one. ``since`` is the bookmark
+    from before the write.
+    """
+    deadline = time.monotonic() + ENDING_SECONDS_MAX
+    is_cancelled = connection.end(ENDING_SECONDS_MAX / 2)
+    try:
+        outcome = _outcome(pool, database, key, since, deadline)
+    except (RayftError, ConnectionLost, Refused):
+        return UNKNOWN
+    if has_key and outcome != "unknown":
+        return COMMITTED if outcome == "committed" else NOT_DONE
+    return STOPPED if is_cancelled else UNKNOWN
+
+
+def _outcome(
+    pool: ConnectionPool, database: str | None, key: str, since: int, deadline: float
+) -> str:
+    """Ask for a key's outcome once, without the retries and the patience of other queries."""
+    connection = pool.take(max(0.0, deadline - time.monotonic()))
+    try:
+        connection.limit_waiting(deadline - time.monotonic())
+        values = packed({"key": key, "since": bookmark_of(since)}, connection.dialect)
+        extra = {"db": database} if database else {}
+        connection.run("SHOW TRANSACTION OUTCOME $key SINCE $since", values, extra, -1)
+        fields = connection.succeeded()["fields"]
+        row = dict(zip(fields, unpack(connection.next_message(), 2, RESULTS)[0], strict=True))
+    finally:
+        connection.close()
+    pool.bookmark = max(pool.bookmark, index_of(row["bookmark"] or "") or 0)
+    return str(row["outcome"])

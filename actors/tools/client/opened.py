@@ -1,0 +1,138 @@
+"""The connections of a handle to a database in its own process (``in_process/``)."""
+
+from __future__ import annotations
+
+import os
+import socket
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from rayft.actors.base.config import PORT_MAX, ConfigurationError
+from rayft.actors.base.errors import explain_disk_error
+from rayft.actors.launch.in_process.gateway import CALL_SECONDS_MAX, HOST
+from rayft.actors.launch.in_process.registry import REGISTRY
+from rayft.actors.tools.client.bolt_connection import (
+    BoltConnection,
+    ConnectionLost,
+    Endpoint,
+    Refused,
+)
+from rayft.actors.tools.client.connection_pool import ConnectionPool
+from rayft.actors.tools.client.discovery import Fixed, Place, refused, secret_endpoint
+from rayft.actors.tools.client.errors import NotReachable
+
+__all__ = ["OpenedPool"]
+
+# The arguments of ``rayft.open`` for the flags that a server's messages name.
+_ARGUMENTS = {
+    "--allow_user_functions": "allow_user_functions=True",
+    "--import_directory": "import_directory",
+    "--memory_limit": "memory_limit_mib",
+    "--query_memory_limit": "query_memory_limit_mib",
+    "--query_execution_timeout_sec": "query_timeout",
+}
+_OTHER_PROCESS = (
+    "This database runs inside process {process} (rayft.open), and other processes cannot reach "
+    "it. Call db.serve() there before you {action}; processes on the same host can then use the "
+    "handle. For other hosts, serve the directory with memgraph_ha."
+)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _SocketPair(Endpoint):
+    connect: Callable[[], socket.socket]
+
+    def open(self, seconds: float) -> socket.socket:
+        return self.connect()
+
+
+class _Connection(BoltConnection):
+    """A connection whose errors say which argument stands for a flag that they name."""
+
+    def answer(self, body: bytes) -> dict[str, Any]:
+        try:
+            return super().answer(body)
+        except Refused as error:
+            for flag, argument in _ARGUMENTS.items():
+                if flag in error.message:
+                    error.message += f" In rayft.open, {flag} is the argument {argument}."
+            raise
+
+
+class OpenedPool(ConnectionPool):
+    """Keeps a database of this process open, and connects to it. See ``Registry.acquire``."""
+
+    def __init__(self, root: Path | None, settings: Mapping[str, Any]) -> None:
+        super().__init__(Fixed(()))
+        self._database = REGISTRY.acquire(root, settings, self)
+
+    @property
+    def location(self) -> str:
+        database = self._database
+        place = "a temporary directory" if database.temporary else str(database.root)
+        return f"{place}, served at {self._address}" if database.gateway.port else place
+
+    @property
+    def _address(self) -> str:
+        return f"bolt://{HOST}:{self._database.gateway.port}"
+
+    def serve(self, port: int) -> str:
+        self.check_open()
+        if type(port) is not int or not 0 <= port <= PORT_MAX:
+            raise _bad_port(f"{port!r} is not a port")
+        gateway = self._database.gateway
+        if self._database.process != os.getpid():
+            self._served_place("fork")
+        elif not gateway.port:
+            try:
+                gateway.listen(port)
+            except OSError as error:
+                raise _bad_port(
+                    f"{HOST}:{port} cannot be used: {error.strerror or error}"
+                ) from None
+        if port not in (0, gateway.port):
+            raise _bad_port(f"the database is served at {self._address} already")
+        return self._address
+
+    def close(self) -> None:
+        super().close()
+        if self._database.process == os.getpid():
+            self._database.remove_user(self)
+
+    def portable_place(self, access: Callable[[], Endpoint | None]) -> Place:
+        self.check_open()
+        return self._served_place("pass the handle on")
+
+    def _served_place(self, action: str) -> Place:
+        gateway = self._database.gateway
+        if not gateway.port:
+            raise NotReachable(_OTHER_PROCESS.format(process=self._database.process, action=action))
+        return Fixed((secret_endpoint(f"{HOST}:{gateway.port}", gateway.secret),))
+
+    def _connect(self, deadline: float) -> BoltConnection:
+        database = self._database
+        if database.process != os.getpid():
+            self.place = self._served_place("fork")
+            return super()._connect(deadline)
+        endpoint = _SocketPair(str(database.root), connect=database.gateway.connect)
+        try:
+            return _Connection(endpoint, CALL_SECONDS_MAX)
+        except Refused as error:
+            raise refused(error, endpoint) from None
+        except ConnectionLost as error:
+            self.check_open()
+            raise NotReachable(f"{database.root} does not answer: {error}") from None
+
+    def check_open(self) -> None:
+        super().check_open()
+        if (failure := self._database.failure) is not None:
+            raise NotReachable(
+                f"The database in {self._database.root} was closed after a failure: "
+                f"{explain_disk_error(failure).rstrip('.')}. Open it again once the cause is gone."
+            ) from failure
+
+
+def _bad_port(message: str) -> ConfigurationError:
+    return ConfigurationError("serve", "port", message, "leave the port out")

@@ -1,0 +1,45 @@
+"""Query parameters as PackStream. ``data_frames/python_values.py`` converts other types first."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.data_frames.python_values import plain
+from rayft.bolt.errors import EncodingError
+from rayft.bolt.hydration import packer_for
+from rayft.bolt.versions import Dialect
+from rayft.graph.errors import GraphError
+
+__all__ = ["ParameterError", "packed"]
+
+_UNSENDABLE = (EncodingError, GraphError, TypeError, ValueError, OverflowError)
+
+
+class ParameterError(RayftError, TypeError):
+    """A query's parameter is of a type that cannot be sent. Nothing was sent."""
+
+
+def packed(parameters: Mapping[str, Any], dialect: Dialect) -> bytes:
+    """A PackStream map of the parameters. Raises ``ParameterError``."""
+    pack = packer_for(dialect).pack
+    try:
+        return pack(parameters)  # nearly always
+    except EncodingError:
+        pass
+    converted, name = {}, ""
+    try:
+        for name, value in parameters.items():
+            if type(name) is not str:
+                raise TypeError("its name must be a string")
+            converted[name] = plain(value)
+        try:
+            return pack(converted)
+        except EncodingError:
+            for name in converted:  # one of them fails
+                pack(converted[name])
+            raise
+    except _UNSENDABLE as error:
+        reason = getattr(error, "message", None) or error
+        raise ParameterError(f"parameter ${name!s:.200} cannot be sent: {reason}") from None

@@ -1,0 +1,55 @@
+"""Gives the public classes and functions the module name ``rayft``, from which users import them.
+
+``help(rayft)``, tracebacks and pickled values say ``rayft.Database`` then, wherever the class is
+defined. Every release has these names; what only servers send one another is in
+``pickled_names.py``.
+"""
+
+from __future__ import annotations
+
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.client.branch import Branch
+from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
+from rayft.actors.tools.client.connecting import connect, open
+from rayft.actors.tools.client.errors import (
+    MergeConflictError,
+    NotReachable,
+    QueryError,
+    ResultError,
+)
+from rayft.actors.tools.client.handle import Database, Transaction
+from rayft.actors.tools.client.handle_result import Record, Result
+from rayft.actors.tools.client.parameters import ParameterError
+from rayft.actors.tools.data_frames.extras import MissingPackageError
+from rayft.actors.tools.data_frames.frame import FrameError
+from rayft.graph.values import Node, Path, Relationship
+
+__all__ = [
+    "Branch",
+    "ConfigurationError",
+    "Database",
+    "FileImportSummary",
+    "FrameError",
+    "ImportSummary",
+    "MergeConflictError",
+    "MissingPackageError",
+    "Node",
+    "NotReachable",
+    "ParameterError",
+    "Path",
+    "QueryError",
+    "RayftError",
+    "Record",
+    "Relationship",
+    "Result",
+    "ResultError",
+    "Transaction",
+    "connect",
+    "open",
+]
+
+for _name in __all__:
+    globals()[_name].__module__ = "rayft"
+for _base in Database.__bases__:  # help() names them, too
+    _base.__module__ = "rayft"

@@ -1,0 +1,472 @@
+"""Runs a handle's queries and transactions, and recovers from lost connections.
+
+A query outside of transactions that may write carries an idempotency key
+(``rayft.transaction_id``), and the database executes at most one write with each key. So a query
+whose connection broke is simply sent again, by another gateway: it happens once. What cannot have a
+key (statements about servers, users and backups, ``CALL { } IN TRANSACTIONS``) is sent again only
+if it never left this process.
+
+A transaction lives and dies with its connection. If that breaks before COMMIT, nothing of it was
+done; if it breaks over COMMIT, the database is asked by the transaction's key what became of it.
+
+``interruption.py`` says what happens after Ctrl-C, and when a coroutine is cancelled.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import random
+import re
+import secrets
+import threading
+import time
+from collections.abc import Iterator, Mapping
+from math import isinf
+from typing import Any, NamedTuple, NoReturn
+
+from rayft.actors.base.bookmarks import bookmark_of, index_of
+from rayft.actors.base.errors import RayftError
+from rayft.actors.database.statements.classification import classify, rules_of, use_clauses
+from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Refused
+from rayft.actors.tools.client.connection_pool import ConnectionPool
+from rayft.actors.tools.client.errors import NotReachable, QueryError
+from rayft.actors.tools.client.handle_result import FIRST_ROWS, Result, Rows, Runner
+from rayft.actors.tools.client.interruption import (
+    ROLLED_BACK,
+    STOPPED,
+    attach,
+    await_command,
+    check_not_given_up,
+    detach,
+    end_write,
+)
+from rayft.actors.tools.client.parameters import packed
+from rayft.bolt import status as codes
+
+__all__ = ["NOT_OPEN", "Options", "QueryRunner", "Session", "retry_pauses"]
+
+# How long a database that has gone is waited for: as long as a restart of all its servers takes.
+RECONNECT_SECONDS_MAX = 60.0
+# So many connections may break under a request even after that time, because a query may run long.
+LOSSES_MIN = 3
+RESEND_PAUSE_SECONDS = 0.05
+
+NOT_OPEN = "the transaction is not open: use it inside its with block"
+
+_NAME_KEY, _LEVEL_KEY = "rayft.transaction_id", "rayft.read"
+_ISOLATION_KEY = "rayft.isolation"
+_STALENESS_KEY = "rayft.max_staleness_ms"
+_SNAPSHOT_KEY, _PART_KEY = (
+    "rayft.snapshot",
+    "rayft.part",
+)  # see actors/database/gateway/session/options.py
+# Statements with this word span several transactions or are about them, and get no key.
+_NAMELESS = re.compile(r"\bTRANSACTIONS?\b", re.IGNORECASE)
+
+
+class Options(NamedTuple):
+    """The options of a query or transaction, as ``Database.query`` takes them."""
+
+    read: bool | str = False
+    max_staleness: float | None = None
+    timeout: float | None = None
+    transaction_id: str | None = None
+    isolation: str | None = None
+    # Of a transaction: others may read its state, by the name that its ``Session`` gets.
+    snapshot: bool = False
+    part: tuple[str, int, int] | None = None  # the name of such a state, which part, of how many
+
+    @property
+    def only_reads(self) -> bool:
+        return bool(self.read) or self.max_staleness is not None
+
+
+class QueryRunner:
+    """Runs a handle's queries in one database. Threads may share it.
+
+    ``database`` is None for the user's home database. All databases share one log, so the runners
+    of one pool share its bookmark.
+    """
+
+    def __init__(
+        self, pool: ConnectionPool, asynchronous: Runner, database: str | None = None
+    ) -> None:
+        self.pool = pool
+        self.database = database
+        self.asynchronous = asynchronous
+        self._names = itertools.count(1)
+        self._prefix = ""
+        self._process = 0
+
+    def run(self, text: str, parameters: Mapping[str, Any], options: Options) -> Result:
+        """Run a query in a transaction of its own. Raises ``QueryError`` or ``NotReachable``."""
+        is_command = not options.only_reads and _is_changing_command(text)
+        repeats, own_key = options.only_reads or options.transaction_id is not None, ""
+        if not (repeats or is_command or _NAMELESS.search(text)):
+            repeats, own_key = True, self.new_name()
+            options = options._replace(transaction_id=own_key)
+        deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
+        since, used = self.pool.bookmark, None  # the last connection that the query was given to
+        sent = False  # it may have been done
+        try:
+            for _ in _attempts(deadline):
+                connection = self._take(deadline, sent)
+                try:
+                    values = packed(parameters, connection.dialect)
+                    attach(None if is_command else connection, writes=not options.only_reads)
+                except BaseException:
+                    self.give(connection)
+                    raise
+                used = connection
+                try:
+                    result = self._run_on(connection, text, values, options)
+                except ConnectionLost as error:
+                    check_not_given_up()
+                    sent = sent or error.sent
+                    connection.abort()
+                    if sent and not repeats:
+                        _unknown(error)
+                    continue
+                if sent and result.fields and result.summary.get("repeated"):
+                    raise QueryError(codes.COMMIT_OUTCOME_UNKNOWN, _ROWS_LOST)
+                return result
+        except RayftError:
+            raise
+        except BaseException as interrupt:
+            if used is None:
+                raise
+            if used.user != threading.get_ident() and not used.lost:  # it is back in the pool
+                interrupt.add_note(STOPPED)
+            elif options.only_reads:
+                used.abort()
+            elif is_command:
+                interrupt.add_note(await_command(used))
+            else:  # a key counts in its own database, and USE names another
+                interrupt.add_note(
+                    self.end_write(used, "" if use_clauses(text) else own_key, since)
+                )
+            raise
+        if sent:
+            _unknown(NotReachable(_KEEPS_BREAKING))
+        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
+
+    def end_write(self, connection: BoltConnection, own_key: str, since: int) -> str:
+        """End an interrupted write, whose key is ``own_key`` if the handle has chosen it."""
+        key = own_key or self.new_name()
+        return end_write(self.pool, connection, self.database, key, since, has_key=bool(own_key))
+
+    def _take(self, deadline: float, sent: bool) -> BoltConnection:
+        try:
+            connection = self.pool.take(max(0.0, deadline - time.monotonic()))
+        except RayftError as error:
+            if sent:
+                _unknown(error)
+            raise
+        connection.user = threading.get_ident()
+        return connection
+
+    def give(self, connection: BoltConnection) -> None:
+        """Return a connection to the pool, out of the reach of interrupts and cancellations."""
+        detach(connection)
+        connection.user = 0
+        self.pool.give(connection)
+
+    def _run_on(
+        self, connection: BoltConnection, text: str, values: bytes, options: Options
+    ) -> Result:
+        """Run a query on one connection. Raises ``ConnectionLost`` or ``QueryError``."""
+        connection.run(text, values, self.request_fields(options), -1)
+        try:
+            head = connection.succeeded()
+        except Refused as error:
+            connection.reset(1)
+            self.give(connection)
+            raise QueryError(error.code, error.message) from None
+        rows = Rows(connection, -1, -1, self._ended)
+        try:
+            rows.keep(FIRST_ROWS)
+        except Refused as error:
+            raise QueryError(error.code, error.message) from None
+        lock = threading.RLock()
+        return Result._made(head["fields"], rows, self.asynchronous, _failed_reading, lock)
+
+    def _ended(self, rows: Rows) -> None:
+        """Give a result's connection back once it is complete, failed or abandoned."""
+        self.saw(rows.summary)
+        if not rows.summary:
+            rows.connection.reset(rows.answers)
+        self.give(rows.connection)
+
+    def saw(self, summary: Mapping[str, Any]) -> None:
+        """Advance the bookmark to the one in a result's summary."""
+        index = index_of(summary.get("bookmark", ""))
+        if index is not None and index > self.pool.bookmark:
+            self.pool.bookmark = index
+
+    def request_fields(self, options: Options) -> dict[str, Any]:
+        """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
+        metadata: dict[str, Any] = {}
+        extra: dict[str, Any] = {"db": self.database} if self.database else {}
+        if options.only_reads:
+            extra["mode"] = "r"
+            if isinstance(options.read, str):
+                metadata[_LEVEL_KEY] = options.read
+            if options.max_staleness is not None:
+                any_age = isinf(options.max_staleness)
+                metadata[_STALENESS_KEY] = -1 if any_age else int(options.max_staleness * 1000)
+        if options.transaction_id is not None:
+            metadata[_NAME_KEY] = options.transaction_id
+        if options.isolation is not None:
+            metadata[_ISOLATION_KEY] = options.isolation
+        if options.snapshot:
+            metadata[_SNAPSHOT_KEY] = True
+        if options.part is not None:
+            metadata[_PART_KEY] = list(options.part)
+        if metadata:
+            extra["tx_metadata"] = metadata
+        if self.pool.bookmark:
+            extra["bookmarks"] = [bookmark_of(self.pool.bookmark)]
+        if options.timeout:
+            extra["tx_timeout"] = max(1, int(options.timeout * 1000))
+        return extra
+
+    def new_name(self) -> str:
+        """Generate an idempotency key for a transaction that the program has given none."""
+        if self._process != os.getpid():  # a fork begins its own
+            self._prefix, self._process = f"handle-{secrets.token_hex(8)}-", os.getpid()
+        return f"{self._prefix}{next(self._names)}"
+
+    def outcome(self, name: str, since: int | None) -> Result:
+        """Run SHOW TRANSACTION OUTCOME for an idempotency key."""
+        if since is None:
+            return self.run("SHOW TRANSACTION OUTCOME $name", {"name": name}, Options())
+        text = "SHOW TRANSACTION OUTCOME $name SINCE $since"
+        return self.run(text, {"name": name, "since": bookmark_of(since)}, Options())
+
+
+class Session:
+    """An explicit transaction on a connection of its own. Threads take turns on it."""
+
+    def __init__(self, runner: QueryRunner, options: Options) -> None:
+        """Begin the transaction.
+
+        Raises ``QueryError`` or ``NotReachable``, and then nothing was done.
+        """
+        self._runner = runner
+        self._lock = threading.RLock()
+        self._failed: QueryError | None = None
+        self._ended = False
+        self.queries = 0  # how many were run
+        self._since = runner.pool.bookmark
+        self._name = options.transaction_id or runner.new_name()
+        self._own_key = "" if options.transaction_id else self._name
+        self._only_reads = options.only_reads
+        self._open: list[Rows] = []  # results that have rows left
+        if not options.only_reads:
+            options = options._replace(transaction_id=self._name)
+        deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
+        for _ in _attempts(deadline):
+            self._connection = connection = runner._take(deadline, sent=False)
+            try:
+                attach(connection)
+                connection.begin(runner.request_fields(options))
+                self.snapshot = str(connection.succeeded().get(_SNAPSHOT_KEY, ""))
+                return
+            except ConnectionLost:
+                connection.abort()
+                check_not_given_up()
+            except Refused as error:
+                connection.reset()
+                runner.give(connection)
+                raise QueryError(error.code, error.message) from None
+            except BaseException:
+                connection.abort()
+                raise
+        raise NotReachable(f"{_KEEPS_BREAKING}. Nothing was done.")
+
+    def run(self, text: str, parameters: Mapping[str, Any]) -> Result:
+        """Run a query in the transaction. Raises ``QueryError``."""
+        with self._lock:
+            if self._ended:
+                raise RayftError(NOT_OPEN)
+            self._check()
+            self.queries += 1
+            try:
+                attach(self._connection)
+                if use_clauses(text) or classify(text):  # the key would not tell their outcome
+                    self._own_key = ""
+                return self._run(text, parameters)
+            except RayftError:
+                raise
+            except BaseException as interrupt:
+                self.abort()
+                interrupt.add_note(ROLLED_BACK)
+                raise
+            finally:
+                detach(self._connection)
+
+    def abort(self) -> None:
+        """Roll back at once, whatever is under way. Any thread may call this."""
+        self._failed = self._failed or QueryError(codes.TRANSACTION_TERMINATED, _INTERRUPTED)
+        if not self._ended:
+            self._connection.abort()
+        for rows in self._open:
+            rows.detach()
+
+    def _run(self, text: str, parameters: Mapping[str, Any]) -> Result:
+        connection = self._connection
+        values = packed(parameters, connection.dialect)
+        answered = False
+        try:
+            connection.run(text, values, {}, FIRST_ROWS, -1)
+            head = connection.succeeded()
+            answered = True
+            rows = Rows(connection, FIRST_ROWS, head["qid"], lambda rows: None)
+            rows.keep(FIRST_ROWS)
+        except (Refused, ConnectionLost) as error:
+            raise self._fail(error, 0 if answered else 1) from None
+        self._open = [one for one in (*self._open, rows) if not one.done]
+        return Result._made(head["fields"], rows, self._runner.asynchronous, self._fail, self._lock)
+
+    def _check(self) -> None:
+        if self._failed is not None:
+            error = self._failed
+            raise QueryError(
+                error.code,
+                "Nothing of this transaction was done, because one of its queries failed: "
+                f"{error.message}",
+                "not done",
+            )
+
+    def _fail(self, error: Exception, answers: int = 0) -> QueryError:
+        """End the transaction after an error on its connection, and return the error to raise."""
+        if isinstance(error, Refused):
+            failed = QueryError(error.code, error.message)
+            self._connection.reset(answers)
+        elif isinstance(error, ConnectionLost):
+            failed = QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({error})")
+            self._connection.abort()
+        else:
+            raise error
+        self._failed = self._failed or failed
+        for rows in self._open:
+            rows.detach()
+        return failed
+
+    def end(self, *, commit: bool) -> None:
+        """Commit or roll back. Raises ``QueryError``, whose ``outcome`` tells what is done."""
+        with self._lock:
+            self._ended = True
+            self._end(commit)
+
+    def _end(self, commit: bool) -> None:
+        try:
+            if commit:
+                self._check()
+                self._commit()
+            elif self._failed is None:
+                attach(self._connection)
+                self._connection.rollback()
+                self._connection.succeeded()
+        except ConnectionLost:  # losing the connection rolls back, too
+            self._connection.abort()
+        except Refused as error:
+            self._connection.reset()
+            if commit:
+                raise QueryError(error.code, error.message) from None
+        except RayftError:
+            raise
+        except BaseException as interrupt:
+            if commit and not self._only_reads:
+                interrupt.add_note(
+                    self._runner.end_write(self._connection, self._own_key, self._since)
+                )
+            self._connection.abort()
+            raise
+        finally:
+            for rows in self._open:
+                rows.detach()
+            self._runner.give(self._connection)
+
+    def _commit(self) -> None:
+        attach(self._connection, writes=not self._only_reads)
+        try:
+            for rows in self._open:
+                rows.discard()
+            self._connection.commit()
+            self._runner.saw(self._connection.succeeded())
+        except ConnectionLost as error:
+            check_not_given_up()
+            self._connection.abort()
+            if not error.sent:
+                raise QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({error})") from None
+            self._settle(error)
+
+    def _settle(self, lost: ConnectionLost) -> None:
+        """Ask whether the transaction was committed, after the answer to COMMIT was lost."""
+        try:
+            record = self._runner.outcome(self._name, self._since).single()
+        except RayftError:
+            _unknown(lost)
+        if record["outcome"] == "committed":
+            self._runner.saw({"bookmark": record["bookmark"]})
+        elif record["outcome"] == "not committed":
+            raise QueryError(codes.LEADER_SWITCH, f"{_TRANSACTION_LOST} ({lost})") from None
+        else:
+            _unknown(lost)
+
+
+_ROWS_LOST = (
+    "The connection was lost during the answer. The write is committed, but its rows are lost. "
+    "Do not run this query again; read the data with another query."
+)
+_INTERRUPTED = "It was interrupted, or its coroutine was cancelled."
+_KEEPS_BREAKING = "The database closes each connection before it answers"
+_TRANSACTION_LOST = (
+    "The connection of this transaction was lost. Nothing of the transaction was done; run it again"
+)
+
+
+def retry_pauses(deadline: float) -> Iterator[float]:
+    """Seconds to wait before each new attempt: exponential backoff with jitter."""
+    pause = 0.01
+    while time.monotonic() + pause <= deadline:
+        yield pause * random.uniform(0.5, 1.5)  # noqa: S311  # no secret
+        pause = min(2 * pause, 1.0)
+
+
+def _is_changing_command(text: str) -> bool:
+    command = classify(text)
+    return command is not None and not all(rule.read_mode for rule in rules_of(command))
+
+
+def _attempts(deadline: float) -> Iterator[None]:
+    """Yield once for each time that a request may be sent."""
+    for losses in itertools.count():
+        if losses >= LOSSES_MIN:
+            if time.monotonic() > deadline:
+                return
+            time.sleep(RESEND_PAUSE_SECONDS)
+        yield
+
+
+def _unknown(error: Exception) -> NoReturn:
+    raise QueryError(
+        codes.COMMIT_OUTCOME_UNKNOWN,
+        f"The database was lost before it answered ({error}). This may or may not have been "
+        "done; check the data before you run it again.",
+    ) from None
+
+
+def _failed_reading(error: Exception) -> Exception:
+    """Translate an error that occurs while the later rows of an autocommit query are read."""
+    if isinstance(error, Refused):
+        return QueryError(error.code, error.message)
+    if isinstance(error, ConnectionLost):
+        return QueryError(
+            codes.COMMIT_OUTCOME_UNKNOWN,
+            f"The rest of this result was lost with its connection ({error}). If the query wrote "
+            "something, that is committed. If it only reads, run it again.",
+        )
+    return error

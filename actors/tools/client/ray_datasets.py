@@ -1,0 +1,276 @@
+"""Datasets of Ray Data from the graph, and into it.
+
+Reading: when a Dataset is executed, a transaction is opened on a follower, and every read task asks
+for its part of the rows from the state that this transaction reads (``session/options.py``).
+So the tasks see one state, and a task that Ray runs again sees the same. The transaction is kept
+open by a thread of the program that executes the Dataset, for as long as the servers allow.
+
+All blocks of a Dataset must have one schema, and any row may widen a column's type. So that program
+first streams the whole result once, keeps only the types, and gives them to the tasks.
+
+Writing: each write task sends its rows in batches, and each batch is one write. The same write
+counts the batch in a node ``:RayftWrite``. A task that Ray runs again reads there how far it came,
+and a batch that is already counted does nothing.
+"""
+
+from __future__ import annotations
+
+import secrets
+import threading
+import weakref
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.client.bulk.batch_writer import row_batches
+from rayft.actors.tools.client.query_runner import Options, QueryRunner, Session
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.data_frames.frame import Frame
+
+if TYPE_CHECKING:
+    from rayft.actors.tools.client.handle import Database
+
+__all__ = ["QueryDatasource", "StatementDatasink", "read_dataset", "write_dataset"]
+
+needed("pandas")
+needed("pyarrow")
+ray: Any = needed("ray")
+needed("ray.data")
+from ray.data.block import BlockAccessor, BlockMetadata  # noqa: E402
+from ray.data.datasource import Datasink, Datasource, ReadTask  # noqa: E402
+
+# The servers close a transaction that is idle for a minute.
+ALIVE_SECONDS = 15.0
+# Rows of one block that is read.
+BLOCK_ROWS = 100_000
+
+
+Query = tuple[str, Mapping[str, Any]]  # text and parameters
+
+
+class ReadPlan(NamedTuple):
+    """The snapshot and the column types that all read tasks of one execution share."""
+
+    snapshot: str  # the name of the graph's state; empty if the servers are too old to give one
+    types: Sequence[Any] = ()  # the inferred type of each column
+    error: RayftError | None = None  # the tasks raise it, so that it reaches the program
+
+
+class ReadPlanner:
+    """Makes a ``ReadPlan`` when it is first needed, and keeps its snapshot until it is gone."""
+
+    def __init__(self, runner: QueryRunner, query: Query, timeout: float | None) -> None:
+        self._runner = runner
+        self._query = query
+        self._timeout = timeout
+        self._plan: ReadPlan | None = None
+        self._lock = threading.Lock()
+        self._ended = threading.Event()
+        weakref.finalize(self, self._ended.set)
+
+    def plan(self) -> ReadPlan:
+        """Take the snapshot and find the types, unless that was done before."""
+        with self._lock:
+            if self._plan is None:
+                try:
+                    self._plan = self._make_plan()
+                except RayftError as error:
+                    self._ended.set()
+                    self._plan = ReadPlan("", error=error)
+            return self._plan
+
+    def _make_plan(self) -> ReadPlan:
+        session = Session(self._runner, Options(read=True, timeout=self._timeout, snapshot=True))
+        threading.Thread(target=_keep_open, args=(session, self._ended), daemon=True).start()
+        result = self._runner.run(*self._query, _part_options(session.snapshot, 0, 1))
+        for columns in result._arrow_batches(1):
+            columns.drop_rows()
+        return ReadPlan(session.snapshot, columns.types)
+
+
+def _part_options(snapshot: str, number: int, count: int) -> Options:
+    return Options(read=True, part=(snapshot, number, count) if snapshot else None)
+
+
+def _keep_open(session: Session, ended: threading.Event) -> None:
+    try:
+        while not ended.wait(ALIVE_SECONDS):
+            session.run("RETURN 1", {})
+        session.end(commit=False)
+    except RayftError:  # it has lasted as long as the servers allow, or its server is gone
+        pass
+
+
+class _Part:
+    """Reads one part of a query. Pickling it takes the snapshot, since Ray then runs it."""
+
+    def __init__(
+        self,
+        database: Database,
+        query: Query,
+        plan: ReadPlanner | ReadPlan,
+        place: tuple[int, int],
+    ) -> None:
+        self._database = database
+        self._query = query
+        self._plan = plan
+        self._place = place
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _Part, (self._database, self._query, self._planned(), self._place)
+
+    def _planned(self) -> ReadPlan:
+        return self._plan if isinstance(self._plan, ReadPlan) else self._plan.plan()
+
+    def __call__(self) -> Iterator[Any]:
+        plan, (number, count) = self._planned(), self._place
+        if plan.error is not None:
+            raise plan.error
+        if not plan.snapshot and number:
+            return  # the first task reads everything
+        options = _part_options(plan.snapshot, number, count)
+        result = self._database._runner.run(*self._query, options)
+        for columns in result._arrow_batches(BLOCK_ROWS, plan.types):
+            yield columns.take_table()
+
+
+class QueryDatasource(Datasource):
+    """A source of Ray Data that reads the rows of a query."""
+
+    def __init__(
+        self, database: Database, text: str, parameters: Mapping[str, Any], timeout: float | None
+    ) -> None:
+        super().__init__()  # type: ignore[no-untyped-call]
+        self._database = database
+        self._query = text, dict(parameters)
+        self._timeout = timeout
+        self._planners: list[ReadPlanner] = []
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_planners": []}
+
+    def get_name(self) -> str:
+        """The name of this source in Ray's progress bars."""
+        return "Rayft"
+
+    def estimate_inmemory_data_size(self) -> int | None:
+        """Return None, because the size is not known before the query has run."""
+        return None
+
+    def get_read_tasks(
+        self, parallelism: int, per_task_row_limit: int | None = None, data_context: Any = None
+    ) -> list[Any]:
+        """Make the read tasks.
+
+        Ray calls this repeatedly, so the snapshot is taken only when they run.
+        """
+        planner = ReadPlanner(self._database._runner, self._query, self._timeout)
+        self._planners.append(planner)
+        unknown = BlockMetadata(num_rows=None, size_bytes=None, exec_stats=None, input_files=None)
+        count = max(1, parallelism)
+        return [
+            ReadTask(
+                _Part(self._database, self._query, planner, (number, count)),
+                unknown,
+                per_task_row_limit=per_task_row_limit,
+            )
+            for number in range(count)
+        ]
+
+
+def read_dataset(
+    database: Database,
+    text: str,
+    parameters: Mapping[str, Any],
+    blocks: int | None,
+    timeout: float | None,
+) -> Any:
+    """Make the Dataset that ``Database.read`` returns."""
+    source = QueryDatasource(database, text, parameters, timeout)
+    if blocks is None:
+        if not ray.is_initialized():
+            ray.init()  # as Ray Data does by itself
+        blocks = max(2, 2 * int(ray.cluster_resources().get("CPU", 1)))
+    return ray.data.read_datasource(source, override_num_blocks=blocks)
+
+
+# --- writing -----------------------------------------------------------------------------------
+
+_BATCH = """
+MERGE (rayft:RayftWrite {write: $rayft_write, task: $rayft_task})
+ON CREATE SET rayft.batches = 0
+WITH rayft WHERE rayft.batches = $rayft_batch
+SET rayft.batches = $rayft_batch + 1
+WITH rayft UNWIND $rayft_rows AS row
+WITH row
+"""
+_DONE = """
+MATCH (rayft:RayftWrite {write: $write, task: $task}) RETURN rayft.batches
+"""
+_FORGET = "MATCH (rayft:RayftWrite {write: $write}) DELETE rayft"
+
+
+class StatementDatasink(Datasink[None]):
+    """A sink of Ray Data that runs a statement for each row, with the row bound to ``row``."""
+
+    def __init__(self, database: Database, text: str, parameters: Mapping[str, Any]) -> None:
+        self._database = database
+        self._text = _BATCH + text
+        self._parameters = dict(parameters)
+        self._name = secrets.token_hex(8)
+
+    def get_name(self) -> str:
+        """The name of this sink in Ray's progress bars."""
+        return "Rayft"
+
+    def write(self, blocks: Iterable[Any], ctx: Any) -> None:
+        """Write one task's blocks, skipping the batches that an earlier attempt has committed."""
+        task = int(ctx.task_idx)
+        records = self._database.query(_DONE, write=self._name, task=task).all()
+        done = records[0][0] if records else 0
+        for number, rows in enumerate(_batches(blocks)):
+            if number < done:
+                continue
+            values = {
+                **self._parameters,
+                "rayft_write": self._name,
+                "rayft_task": task,
+                "rayft_batch": number,
+                "rayft_rows": rows,
+            }
+            name = f"{self._name}/{task}/{number}"
+            self._database.query(self._text, values, transaction_id=name).consume()
+
+    def on_write_complete(self, write_result: Any) -> None:
+        """Delete the nodes that record the tasks' progress, now that all tasks are done."""
+        self._forget()
+
+    def on_write_failed(self, error: Exception) -> None:
+        """Delete the nodes that record the tasks' progress. The rows written so far stay."""
+        self._forget()
+
+    def _forget(self) -> None:
+        self._database.query(_FORGET, write=self._name).consume()
+
+
+def write_dataset(
+    database: Database,
+    dataset: Any,
+    text: str,
+    parameters: Mapping[str, Any],
+    concurrency: int | None,
+) -> None:
+    """Write a Dataset for ``Database.write``, and unwrap our errors from Ray's."""
+    sink = StatementDatasink(database, text, parameters)
+    try:
+        dataset.write_datasink(sink, concurrency=concurrency)
+    except ray.exceptions.RayTaskError as error:
+        if isinstance(error.cause, RayftError):  # without the way that it took through Ray
+            raise error.cause from None
+        raise
+
+
+def _batches(blocks: Iterable[Any]) -> Iterator[list[dict[str, Any]]]:
+    """Cut blocks into batches of rows, deterministically, so that a retry gets the same batches."""
+    for block in blocks:
+        yield from row_batches(Frame.of(BlockAccessor.for_block(block).to_arrow()))

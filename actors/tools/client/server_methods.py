@@ -1,0 +1,128 @@
+"""The methods of a handle that show and change the servers of its cluster."""
+
+from __future__ import annotations
+
+import ast
+from typing import Any
+
+from rayft.actors.tools.client.asynchronous import Aside
+from rayft.actors.tools.client.handle_result import Record, Result
+from rayft.actors.tools.client.query_runner import Options, QueryRunner
+from rayft.graph.cypher.syntax.commands import (
+    AddServer,
+    DemoteServer,
+    PromoteServer,
+    RemoveServer,
+    ReplaceServer,
+    ServerAction,
+    ShowServers,
+    TransferTo,
+)
+
+__all__ = ["ServerMethods"]
+
+
+class ServerMethods:
+    """A base of ``Database``."""
+
+    _aside: Aside
+    _runner: QueryRunner
+
+    def _ask(self, statement: str, *, read: bool = False) -> Result:
+        return self._runner.run(statement, {}, Options(read))
+
+    def storage_info(self) -> list[Record]:
+        """Return the rows of SHOW STORAGE INFO: a server id, an item and its value."""
+        return self._ask("SHOW STORAGE INFO").all()
+
+    def raft_info(self) -> list[dict[str, Any]]:
+        """Return the role, term, leader and indexes of each server that answers."""
+        rows = self._ask("CALL rayft.handle.servers()", read=True)
+        return [ast.literal_eval(row["status"]) for row in rows]
+
+    def servers(self) -> list[Record]:
+        """Return the rows of SHOW SERVERS: one record for each server, as the leader sees it."""
+        return self._ask("SHOW SERVERS").all()
+
+    def add_server(
+        self, server_id: int, address: str, *, learner: bool = False, witness: bool = False
+    ) -> str:
+        """Add a waiting server at ``address`` (host:rpc_port), and return a message.
+
+        The server votes as soon as it has caught up; ``servers`` shows its progress. A ``learner``
+        never votes. A ``witness`` votes and keeps the log, but holds no graph.
+
+        Like all changes of membership, this raises ``QueryError``. Its ``outcome`` is "not done" if
+        the change was refused, and "unknown" if the leader was lost meanwhile.
+        """
+        return self._changed(AddServer(server_id, address, learner, witness))
+
+    def remove_server(self, server_id: int) -> str:
+        """Remove a server from the cluster for good. Its id cannot be used again."""
+        return self._changed(RemoveServer(server_id))
+
+    def replace_server(
+        self, old_id: int, server_id: int, address: str, *, witness: bool = False
+    ) -> str:
+        """Replace the server ``old_id``, which may be dead, by a waiting server at ``address``."""
+        return self._changed(ReplaceServer(old_id, server_id, address, witness))
+
+    def promote_server(self, server_id: int) -> str:
+        """Make a learner a voter."""
+        return self._changed(PromoteServer(server_id))
+
+    def demote_server(self, server_id: int) -> str:
+        """Make a voter a learner, which receives the log and does not vote."""
+        return self._changed(DemoteServer(server_id))
+
+    def transfer_leadership(self, server_id: int = 0) -> str:
+        """Make another server the leader; by default the one whose log is most up to date."""
+        return self._changed(TransferTo(server_id))
+
+    def _changed(self, statement: ServerAction) -> str:
+        assert not isinstance(statement, ShowServers)
+        return str(self._ask(str(statement)).single()["result"])
+
+    async def astorage_info(self) -> list[Record]:
+        """Return the rows of ``storage_info`` without blocking the event loop."""
+        return await self._aside.aside(self.storage_info)
+
+    async def araft_info(self) -> list[dict[str, Any]]:
+        """Return the dictionaries of ``raft_info`` without blocking the event loop."""
+        return await self._aside.aside(self.raft_info)
+
+    async def aservers(self) -> list[Record]:
+        """Return the records of ``servers`` without blocking the event loop."""
+        return await self._aside.aside(self.servers)
+
+    async def aadd_server(
+        self, server_id: int, address: str, *, learner: bool = False, witness: bool = False
+    ) -> str:
+        """Add a server as ``add_server`` does, without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.add_server(server_id, address, learner=learner, witness=witness)
+        )
+
+    async def aremove_server(self, server_id: int) -> str:
+        """Remove a server as ``remove_server`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.remove_server(server_id))
+
+    async def areplace_server(
+        self, old_id: int, server_id: int, address: str, *, witness: bool = False
+    ) -> str:
+        """Replace a server as ``replace_server`` does, without blocking the event loop."""
+        return await self._aside.aside(
+            lambda: self.replace_server(old_id, server_id, address, witness=witness)
+        )
+
+    async def apromote_server(self, server_id: int) -> str:
+        """Promote a learner as ``promote_server`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.promote_server(server_id))
+
+    async def ademote_server(self, server_id: int) -> str:
+        """Demote a voter as ``demote_server`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.demote_server(server_id))
+
+    async def atransfer_leadership(self, server_id: int = 0) -> str:
+        """Change the leader as ``transfer_leadership`` does, without blocking the event loop."""
+        return await self._aside.aside(lambda: self.transfer_leadership(server_id))

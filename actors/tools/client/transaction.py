@@ -1,0 +1,100 @@
+"""A handle's explicit transaction, as ``Database.transaction`` returns it."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from collections.abc import Callable, Mapping
+from typing import Any, TypeVar
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.client.handle_result import Result
+from rayft.actors.tools.client.interruption import ROLLED_BACK
+from rayft.actors.tools.client.query_runner import NOT_OPEN, Options, QueryRunner, Session
+
+__all__ = ["Transaction"]
+
+T = TypeVar("T")
+
+
+class Transaction:
+    """An explicit transaction, for use in a ``with`` or ``async with`` block.
+
+    It commits at the end of the block and rolls back if the block raises. Its queries see its own
+    writes; others see them when it is committed. A conflict with another transaction, or the loss
+    of the leader, raises ``QueryError`` whose ``retryable`` is true: run the whole block again, or
+    let ``Database.execute_write`` do that.
+    """
+
+    _runner: QueryRunner
+    _options: Options
+    _session: Session | None
+
+    @classmethod
+    def _made(cls, runner: QueryRunner, options: Options) -> Transaction:
+        self = cls()
+        self._runner, self._options, self._session = runner, options, None
+        return self
+
+    def query(
+        self, text: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
+    ) -> Result:
+        """Run a query in this transaction, and return its result.
+
+        The query's ``$`` parameters are given as a mapping, as keywords, or both. Raises
+        ``QueryError`` if the query fails, which also ends the transaction.
+        """
+        if self._session is None:
+            raise RayftError(NOT_OPEN)
+        return self._session.run(text, {**(parameters or {}), **more})
+
+    run = query  # as Neo4j's driver calls it
+
+    async def aquery(
+        self, text: str, parameters: Mapping[str, Any] | None = None, /, **more: Any
+    ) -> Result:
+        """Run a query as ``query`` does, without blocking the event loop."""
+        return await self._aside(lambda: self.query(text, parameters, **more))
+
+    async def _aside(self, work: Callable[[], T]) -> T:
+        """Run ``work`` in a thread. Unless it has ended the transaction, a cancellation does."""
+        try:
+            return await self._runner.asynchronous.aside(work)
+        except asyncio.CancelledError as cancellation:
+            if (session := self._session) is not None:
+                session.abort()
+                cancellation.add_note(ROLLED_BACK)
+            raise
+
+    def _check_has_run(self, returned: object) -> None:
+        """Raise ``TypeError`` if a transaction function returned a coroutine or a generator."""
+        if inspect.iscoroutine(returned):
+            returned.close()
+            raise TypeError(
+                "the transaction function returned a coroutine, which nobody would run: use "
+                "await db.aexecute_write(...) or aexecute_read(...). Nothing was done."
+            )
+        lazy = inspect.isgenerator(returned) or inspect.isasyncgen(returned)
+        if lazy and self._session is not None and not self._session.queries:
+            raise TypeError(
+                "the transaction function returned a generator, whose queries would run after the "
+                "transaction has ended: return a list instead. Nothing was done."
+            )
+
+    def _end(self, *, commit: bool) -> None:
+        session, self._session = self._session, None
+        if session is not None:
+            session.end(commit=commit)
+
+    def __enter__(self) -> Transaction:
+        self._session = Session(self._runner, self._options)
+        return self
+
+    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+        self._end(commit=kind is None)
+
+    async def __aenter__(self) -> Transaction:
+        return await self._aside(self.__enter__)
+
+    async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
+        await self._aside(lambda: self._end(commit=kind is None))

@@ -1,0 +1,209 @@
+"""The Arrow type that holds a column's values, nested ones included.
+
+    null                     whatever the rest of its column is
+    Boolean, Integer, Float  bool, int64, double; Integers beside Floats become double
+    String, UUID             string
+    ByteArray                binary
+    Date                     date32
+    LocalDateTime, DateTime  timestamp[us], timestamp[us, tz=UTC]
+    LocalTime, Time          time64[us], string: Arrow has no time with an offset
+    Duration                 struct<months, days, seconds, nanoseconds>
+    Point                    struct<srid, x, y, z>
+    List, VECTOR             list
+    Map                      struct with all keys that occur
+    Node                     struct<id, element_id, labels, properties>
+    Relationship             struct<id, element_id, type, start, end, properties>
+    Path                     struct<nodes, relationships>
+
+Values that have no type in common become strings. An Integer that a double would round has no type
+in common with a Float.
+
+``infer_type`` and ``join_types`` work on *inferred* types, which keep three more facts than the
+table above: that integers are large, that values are mixed, and that a map is empty. So a column
+gets the same type however its rows are divided. ``storage_type`` gives the type of the array.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import reduce
+from itertools import chain
+from typing import Any
+
+from neo4j.spatial import Point
+from neo4j.time import Date, DateTime, Duration, Time
+
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
+
+__all__ = [
+    "fields_of",
+    "has_large_integers",
+    "infer_type",
+    "integer_type",
+    "join_types",
+    "mixed_paths",
+    "storage_type",
+]
+
+pa: Any = needed("pyarrow")
+
+# A double holds every integer up to this size.
+EXACT_INTEGER_MAX = 2**53
+
+_LARGE_INTEGER = pa.decimal128(19, 0)
+_MIXED = pa.large_string()
+_STORED_AS = {_LARGE_INTEGER: pa.int64(), _MIXED: pa.string()}
+
+_SCALARS: dict[type, Any] = {
+    bool: pa.bool_(),
+    float: pa.float64(),
+    str: pa.string(),
+    UUID: pa.string(),
+    bytes: pa.binary(),
+    Date: pa.date32(),
+}
+# In the order of ``COORDINATE_TYPES``.
+_COORDINATES = (pa.int8(), pa.int16(), pa.int32(), pa.int64(), pa.float32(), pa.float64())
+_FIELDS: dict[type, dict[str, Callable[[Any], Any]]] = {
+    Duration: {
+        "months": lambda value: value.months,
+        "days": lambda value: value.days,
+        "seconds": lambda value: value.seconds,
+        "nanoseconds": lambda value: value.nanoseconds,
+    },
+    Point: {
+        "srid": lambda value: value.srid,
+        "x": lambda value: float(value[0]),
+        "y": lambda value: float(value[1]),
+        "z": lambda value: float(value[2]) if len(value) > 2 else None,
+    },
+    Node: {
+        "id": lambda value: value.id,
+        "element_id": lambda value: value.element_id,
+        "labels": lambda value: list(value.labels),
+        "properties": lambda value: value.properties,
+    },
+    Relationship: {
+        "id": lambda value: value.id,
+        "element_id": lambda value: value.element_id,
+        "type": lambda value: value.type,
+        "start": lambda value: value.start,
+        "end": lambda value: value.end,
+        "properties": lambda value: value.properties,
+    },
+    Path: {
+        "nodes": lambda value: list(value.nodes),
+        "relationships": lambda value: list(value.relationships),
+    },
+}
+# These fields have one type even if they are null or empty in all rows.
+_FIXED_TYPES = {"z": pa.float64(), "labels": pa.list_(pa.string())}
+
+
+def fields_of(kind: type) -> Mapping[str, Callable[[Any], Any]] | None:
+    """The getters of the struct's fields, for a Python type that becomes a struct."""
+    return _FIELDS[Point] if issubclass(kind, Point) else _FIELDS.get(kind)
+
+
+def infer_type(values: Sequence[Any]) -> Any:
+    """Infer the type that can hold all the values of a column."""
+    kinds = dict.fromkeys(map(type, values))
+    kinds.pop(type(None), None)
+    found = (_infer_of_kind(kind, [v for v in values if type(v) is kind]) for kind in kinds)
+    return reduce(join_types, found, pa.null())
+
+
+def integer_type(least: int, greatest: int) -> Any:
+    """The inferred type of integers within these bounds."""
+    return pa.int64() if max(-least, greatest) <= EXACT_INTEGER_MAX else _LARGE_INTEGER
+
+
+def _infer_of_kind(kind: type, values: Sequence[Any]) -> Any:
+    """The inferred type of values of one Python type."""
+    if kind in _SCALARS:
+        return _SCALARS[kind]
+    if kind is int:
+        return integer_type(min(values), max(values))
+    if kind is DateTime:
+        zones = {None if value.tzinfo is None else "UTC" for value in values}
+        return reduce(join_types, (pa.timestamp("us", zone) for zone in zones))
+    if kind is Time:
+        return pa.string() if any(v.tzinfo is not None for v in values) else pa.time64("us")
+    if kind is NumberVector:
+        return pa.list_(reduce(join_types, map(_coordinate_type, values)))
+    if kind is dict:
+        names = dict.fromkeys(chain.from_iterable(values))
+        return pa.struct([(name, infer_type([v.get(name) for v in values])) for name in names])
+    fields = fields_of(kind)
+    if fields is not None:
+        return pa.struct(
+            (name, _FIXED_TYPES.get(name) or infer_type([*map(get, values)]))
+            for name, get in fields.items()
+        )
+    if issubclass(kind, (list, tuple)):
+        return pa.list_(infer_type(list(chain.from_iterable(values))))
+    return pa.string()
+
+
+def _coordinate_type(vector: NumberVector) -> Any:
+    kind = _COORDINATES[vector.kind]
+    return infer_type(vector.to_native()) if kind == pa.int64() else kind
+
+
+def join_types(one: Any, other: Any) -> Any:
+    """The inferred type that holds the values of two inferred types."""
+    if one == other or pa.types.is_null(other):
+        return one
+    if pa.types.is_null(one):
+        return other
+    if _is_integer(one) and _is_integer(other):
+        return _LARGE_INTEGER if _LARGE_INTEGER in (one, other) else pa.int64()
+    if _fits_double(one) and _fits_double(other):
+        return pa.float64()
+    if pa.types.is_list(one) and pa.types.is_list(other):
+        return pa.list_(join_types(one.value_type, other.value_type))
+    if pa.types.is_struct(one) and pa.types.is_struct(other):
+        types = {field.name: field.type for field in one}
+        for field in other:
+            types[field.name] = join_types(types.get(field.name, pa.null()), field.type)
+        return pa.struct(types.items())
+    return _MIXED
+
+
+def _is_integer(kind: Any) -> bool:
+    return bool(pa.types.is_integer(kind) or kind == _LARGE_INTEGER)
+
+
+def _fits_double(kind: Any) -> bool:
+    return bool(pa.types.is_integer(kind) or pa.types.is_floating(kind))
+
+
+def storage_type(inferred: Any) -> Any:
+    """The type of the array that holds values of an inferred type."""
+    if pa.types.is_list(inferred):
+        return pa.list_(storage_type(inferred.value_type))
+    if pa.types.is_struct(inferred):
+        fields = [(field.name, storage_type(field.type)) for field in inferred]
+        return pa.struct(fields) if fields else pa.null()  # Parquet has no empty struct
+    return _STORED_AS.get(inferred, inferred)
+
+
+def has_large_integers(inferred: Any) -> bool:
+    """Whether converting the values to doubles could round an integer."""
+    return any(kind == _LARGE_INTEGER for _, kind in _leaves(inferred, ""))
+
+
+def mixed_paths(inferred: Any, name: str) -> list[str]:
+    """The places in the column ``name`` whose values have no type in common, such as ``p.age``."""
+    return [path for path, kind in _leaves(inferred, name) if kind == _MIXED]
+
+
+def _leaves(kind: Any, path: str) -> Iterator[tuple[str, Any]]:
+    if pa.types.is_list(kind):
+        yield from _leaves(kind.value_type, f"{path}[]")
+    elif pa.types.is_struct(kind):
+        for field in kind:
+            yield from _leaves(field.type, f"{path}.{field.name}")
+    else:
+        yield path, kind

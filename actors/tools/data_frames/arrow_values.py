@@ -1,0 +1,105 @@
+"""The values of an Arrow array, with the types that the graph has for them.
+
+Temporal arrays are read as the integers that Arrow stores, because Python's own types would lose
+their nanoseconds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from decimal import Decimal
+from functools import cache, partial
+from itertools import accumulate
+from typing import Any, Final
+
+from neo4j.time import Duration
+
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.graph.cypher.functions.temporal_parse import parse_zone
+from rayft.graph.values.temporal.values import (
+    UNIX_EPOCH_ORDINAL,
+    date_time_of_instant,
+    time_of_ticks,
+)
+from rayft.graph.values.temporal.wide_dates import date_of_ordinal
+
+__all__ = ["array_values", "decimal_value", "durations", "moments"]
+
+_NANOS: Final = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
+
+Counts = Iterable[int | None]
+
+
+def array_values(array: Any) -> list[Any]:
+    """One value for each element of an array or chunked array; ``None`` for a null.
+
+    Raises ``GraphError`` or ``ValueError`` for a time zone or a year that the graph does not have.
+    """
+    arrow = needed("pyarrow")
+    if isinstance(array, arrow.ChunkedArray):
+        return [value for chunk in array.chunks for value in array_values(chunk)]
+    types, kind = arrow.types, array.type
+    if types.is_dictionary(kind):
+        return array_values(array.dictionary.take(array.indices))
+    if types.is_float16(kind):
+        return array_values(array.cast(arrow.float64()))
+    if types.is_map(kind):
+        return [None if pairs is None else dict(pairs) for pairs in array.to_pylist()]
+    if types.is_list(kind) or types.is_large_list(kind) or types.is_fixed_size_list(kind):
+        members, lengths = array_values(array.flatten()), array.value_lengths().to_pylist()
+        pairs = zip(lengths, accumulate(length or 0 for length in lengths), strict=True)
+        return [None if length is None else members[end - length : end] for length, end in pairs]
+    if types.is_struct(kind):
+        names, fields = [field.name for field in kind], [*map(array_values, array.flatten())]
+        rows = zip(array.is_valid().to_pylist(), *fields, strict=True)
+        return [dict(zip(names, row, strict=True)) if valid else None for valid, *row in rows]
+    if types.is_decimal(kind):
+        return _each(decimal_value, array.to_pylist())
+    if types.is_temporal(kind):
+        return _temporal_values(arrow, array)
+    is_number = types.is_integer(kind) or types.is_floating(kind)
+    return list(array.to_numpy().tolist() if is_number and not array.null_count else array.tolist())
+
+
+def _temporal_values(arrow: Any, array: Any) -> list[Any]:
+    types, kind = arrow.types, array.type
+    if types.is_interval(kind):
+        return _each(
+            lambda one: Duration(months=one.months, days=one.days, nanoseconds=one.nanoseconds),
+            array.to_pylist(),
+        )
+    if types.is_date(kind):
+        days = array.cast(arrow.date32(), safe=False).view(arrow.int32()).to_pylist()
+        return _each(lambda day: date_of_ordinal(UNIX_EPOCH_ORDINAL + day), days)
+    counts = array.view(arrow.int32() if kind.bit_width == 32 else arrow.int64()).to_pylist()
+    if types.is_timestamp(kind):
+        return moments(counts, kind.unit, kind.tz or "")
+    if types.is_duration(kind):
+        return durations(counts, kind.unit)
+    return _of_nanos(partial(time_of_ticks, zone=None), counts, kind.unit)
+
+
+def moments(counts: Counts, unit: str, zone: str) -> list[Any]:
+    """Convert counts of ``unit`` since 1970 to datetimes, which are local without a ``zone``."""
+    found = parse_zone("Z" if zone == "UTC" else zone) if zone else None
+    return _of_nanos(partial(date_time_of_instant, zone=found), counts, unit)
+
+
+def durations(counts: Counts, unit: str) -> list[Any]:
+    """Convert counts of ``unit`` to durations."""
+    return _of_nanos(lambda nanos: Duration(nanoseconds=nanos), counts, unit)
+
+
+def decimal_value(number: Decimal) -> int | float:
+    """An Integer for a decimal without a fraction, as databases export integers; else a Float."""
+    return int(number) if number.as_tuple().exponent == 0 else float(number)
+
+
+def _of_nanos(convert: Callable[[int], Any], counts: Counts, unit: str) -> list[Any]:
+    factor = _NANOS[unit]
+    return _each(lambda count: convert(count * factor), counts)
+
+
+def _each(convert: Callable[[Any], Any], values: Iterable[Any]) -> list[Any]:
+    convert = cache(convert)  # columns repeat their values
+    return [None if value is None else convert(value) for value in values]

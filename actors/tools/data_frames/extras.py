@@ -1,0 +1,27 @@
+"""Packages that only some methods of the handle need, and that ``rayft`` does not install."""
+
+from __future__ import annotations
+
+from importlib import import_module
+from typing import Any
+
+from rayft.actors.base.errors import RayftError
+
+__all__ = ["MissingPackageError", "needed"]
+
+
+class MissingPackageError(RayftError, ImportError):
+    """A method needs a package that is not installed. Nothing was done."""
+
+
+def needed(name: str) -> Any:
+    """Import an optional package. Raises ``MissingPackageError``, which says how to install it."""
+    try:
+        return import_module(name)
+    except ImportError as error:
+        # The package itself is named: Rayft is on no index in which a tool could find its extras.
+        package = "'ray[data]'" if name == "ray.data" else name.partition(".")[0]
+        raise MissingPackageError(
+            f"This needs the package {name}, which cannot be imported ({error}). It is optional "
+            f"(the extra rayft[data]). Install it: pip install {package}"
+        ) from None

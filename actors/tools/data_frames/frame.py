@@ -1,0 +1,229 @@
+"""Frames of pandas, polars and Arrow, and lists of dictionaries, as named columns read in slices.
+
+A missing value is ``None``. What is missing is decided by the frame's own library: pandas counts
+NaN among them, while polars and Arrow have a null beside NaN. None of these libraries is imported
+before a program has passed one of its frames.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from decimal import Decimal
+from functools import lru_cache, partial
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.data_frames.arrow_values import (
+    array_values,
+    decimal_value,
+    durations,
+    moments,
+)
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.graph.errors import GraphError
+
+__all__ = ["Frame", "FrameError", "cell_value", "is_frame", "series_values"]
+
+# Gives the values of one column, from a row up to another one.
+Reader = Callable[[int, int], list[Any]]
+Columns = list[tuple[str, Reader]]
+
+_FRAME_CLASSES: Final = (
+    "pandas.DataFrame",
+    "polars.DataFrame",
+    "polars.LazyFrame",
+    "pyarrow.Table",
+    "pyarrow.RecordBatch",
+    "pyarrow.RecordBatchReader",
+)
+_SERIES_CLASSES: Final = ("polars.Series", "pyarrow.Array", "pyarrow.ChunkedArray")
+_TEXT_CLASSES: Final = ("pandas.Interval", "pandas.Period")
+_PLAIN: Final = frozenset({bool, int, float, str, bytes, type(None)})
+
+
+class FrameError(RayftError, ValueError):
+    """A frame, a file or a NetworkX graph cannot be imported. The message says what was written."""
+
+
+@dataclass(frozen=True, slots=True)
+class Frame:
+    """The columns of a frame. Cells of pandas' ``object`` columns keep most of their types."""
+
+    readers: dict[str, Reader]
+    row_count: int
+
+    @classmethod
+    def of(cls, frame: Any) -> Frame:
+        """Wrap a frame, computing a lazy one. Raises ``FrameError`` for any other object."""
+        library = _library(frame, _FRAME_CLASSES)
+        if library == "pandas":
+            columns, count = _pandas_columns(frame), len(frame)
+        elif library == "polars":
+            frame = frame.collect() if hasattr(frame, "collect") else frame
+            columns = [(one.name, partial(_polars_values, one)) for one in frame.get_columns()]
+            count = frame.height
+        elif library or (hasattr(frame, "__arrow_c_stream__") and not _is_series(frame)):
+            table = frame.read_all() if hasattr(frame, "read_all") else frame
+            table = table if library else needed("pyarrow").table(table)
+            readers = (partial(_arrow_values, column) for column in table.columns)
+            columns, count = list(zip(table.schema.names, readers, strict=True)), table.num_rows
+        elif isinstance(frame, list | tuple | Iterator):
+            rows = list(frame)
+            columns, count = _dictionary_columns(rows), len(rows)
+        else:
+            raise FrameError(
+                "a list of dictionaries, or a frame of pandas, polars or Arrow is needed, not "
+                f"{type(frame).__name__}. Nothing was written."
+            )
+        names = [name for name, _ in columns]
+        if twice := [name for name in names if names.count(name) > 1]:
+            raise FrameError(
+                f"several columns are called {twice[0]!r}; rename all but one. Nothing was written."
+            )
+        return cls(dict(columns), count)
+
+    def with_columns(self, columns: Mapping[str, Sequence[Any]]) -> Frame:
+        """This frame with columns of Python values, which replace those of the same names."""
+        added = {name: partial(_listed_values, cells) for name, cells in columns.items()}
+        return Frame({**self.readers, **added}, self.row_count)
+
+    def values(self, name: str, start: int, stop: int) -> list[Any]:
+        """Some cells of a column. Raises ``ValueError``, which names the column."""
+        try:
+            return self.readers[name](start, stop)
+        except (GraphError, ValueError, OverflowError) as error:
+            raise ValueError(f"column {name!r}: {error}") from None
+
+    def rows(self, start: int, stop: int) -> list[dict[str, Any]]:
+        """Some rows as dictionaries. Raises ``ValueError``, which names the column."""
+        names = list(self.readers)
+        columns = [self.values(name, start, stop) for name in names]
+        numbers = range(start, min(stop, self.row_count))  # a frame may have no columns
+        rows = zip(numbers, *columns, strict=True)
+        return [dict(zip(names, row[1:], strict=True)) for row in rows]
+
+
+def is_frame(value: Any) -> bool:
+    """Whether a value is a frame of pandas, polars or Arrow."""
+    return bool(_library(value, _FRAME_CLASSES))
+
+
+def _is_series(value: Any) -> bool:
+    return bool(_library(value, ("pandas.Series", *_SERIES_CLASSES)))
+
+
+def series_values(value: Any) -> list[Any] | None:
+    """The values of a Series of polars or an array of Arrow; ``None`` for anything else."""
+    library = _library(value, _SERIES_CLASSES)
+    read = _polars_values if library == "polars" else _arrow_values
+    return read(value, 0, len(value)) if library else None
+
+
+def cell_value(cell: Any) -> Any:
+    """Convert a decimal to a number, and pandas' intervals and periods to text."""
+    if isinstance(cell, Decimal):
+        return decimal_value(cell)
+    return str(cell) if _library(cell, _TEXT_CLASSES) else cell
+
+
+def _library(value: Any, classes: tuple[str, ...]) -> str:
+    """The library of the one among ``classes`` that a value is an instance of; else empty."""
+    return _library_of_class(value.__class__, classes)
+
+
+@lru_cache(maxsize=256)
+def _library_of_class(kind: type, classes: tuple[str, ...]) -> str:
+    for base in kind.__mro__:
+        library = base.__module__.partition(".")[0]
+        if f"{library}.{base.__name__}" in classes:
+            return library
+    return ""
+
+
+def _listed_values(cells: Sequence[Any], start: int, stop: int) -> list[Any]:
+    return list(cells[start:stop])
+
+
+def _dictionary_columns(rows: list[Any]) -> Columns:
+    """A column for each key of any row. A row that lacks the key has a missing value there."""
+    keys: dict[Any, Any] = {}
+    for number, row in enumerate(rows):
+        if not isinstance(row, Mapping):
+            raise FrameError(
+                f"row {number} is of type {type(row).__name__}, and each row must be a dictionary. "
+                "Nothing was written."
+            )
+        keys.update(row)
+    return [(_column_name(key), partial(_dictionary_values, rows, key)) for key in keys]
+
+
+def _dictionary_values(rows: list[Any], key: Any, start: int, stop: int) -> list[Any]:
+    values = [row.get(key) for row in rows[start:stop]]
+    return values if _PLAIN.issuperset(map(type, values)) else list(map(cell_value, values))
+
+
+def _arrow_values(column: Any, start: int, stop: int) -> list[Any]:
+    return array_values(column.slice(start, stop - start))
+
+
+def _polars_values(series: Any, start: int, stop: int) -> list[Any]:
+    some = series.slice(start, stop - start)
+    if str(some.dtype) in ("Object", "Int128", "UInt128"):  # Arrow has no such types
+        return [cell_value(cell) for cell in some.to_list()]
+    needed("pyarrow")
+    return array_values(some.to_arrow())
+
+
+def _pandas_columns(frame: Any) -> Columns:
+    own = [(_column_name(name), series) for name, series in frame.items()]
+    taken = {name for name, _ in own}  # set_index(drop=False) leaves the index among the columns
+    levels = [(name, series) for name, series in _index_levels(frame.index) if name not in taken]
+    return [(name, partial(_pandas_values, series)) for name, series in (*levels, *own)]
+
+
+def _index_levels(index: Any) -> Iterator[tuple[str, Any]]:
+    """Yield the index levels that are not row numbers, named as ``reset_index`` names them."""
+    for number, name in enumerate(index.names):
+        level = index.get_level_values(number)
+        if name is not None:
+            yield _column_name(name), level.to_series()
+        elif len(level) and level.dtype.kind not in "iu":
+            yield "index" if index.nlevels == 1 else f"level_{number}", level.to_series()
+
+
+def _column_name(name: Any) -> str:
+    """A column's name as text. Levels such as ``("price", "max")`` are joined by underscores."""
+    return "_".join(filter(None, map(str, name))) if isinstance(name, tuple) else str(name)
+
+
+def _pandas_values(series: Any, start: int, stop: int) -> list[Any]:
+    some = series.iloc[start:stop]
+    dtype = some.dtype
+    if dtype.name == "category":
+        codes = some.cat.codes.tolist()
+        used = list(set(codes) - {-1})
+        categories = _pandas_values(dtype.categories.take(used).to_series(), 0, len(used))
+        return list(map(dict(zip(used, categories, strict=True)).get, codes))
+    if hasattr(dtype, "pyarrow_dtype"):
+        values = array_values(some.array.__arrow_array__())
+    elif dtype.kind in "mM" and hasattr(some.array, "asi8"):
+        return _pandas_times(some)
+    else:
+        values = some.tolist()
+    for row in np.flatnonzero(some.isna().to_numpy(dtype=bool)).tolist():
+        values[row] = None
+    return values if _PLAIN.issuperset(map(type, values)) else list(map(cell_value, values))
+
+
+def _pandas_times(series: Any) -> list[Any]:
+    array = series.array
+    pairs = zip(array.asi8.tolist(), array.isna().tolist(), strict=True)
+    counts = [None if is_missing else count for count, is_missing in pairs]
+    if series.dtype.kind == "m":
+        return durations(counts, array.unit)
+    zone = array.tz
+    name = "UTC" if str(zone) == "UTC" else getattr(zone, "key", "") or getattr(zone, "zone", "")
+    return moments(counts, array.unit, name or "") if name or zone is None else series.tolist()

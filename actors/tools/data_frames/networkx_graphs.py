@@ -1,0 +1,66 @@
+"""Results as graphs of NetworkX: the nodes, relationships and paths in them."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from neo4j.spatial import Point
+from neo4j.time import Duration
+
+from rayft.actors.tools.data_frames.extras import needed
+from rayft.actors.tools.data_frames.value_text import scalar_text
+from rayft.graph.values import Node, NumberVector, Path, Relationship
+
+__all__ = ["entities_in", "networkx_graph"]
+
+
+def entities_in(values: Iterable[Any]) -> list[Node | Relationship]:
+    """The different nodes and relationships in the values, nested ones included, in their order."""
+    found: dict[Node | Relationship, None] = {}
+    for outermost in values:
+        waiting = [outermost]
+        while waiting:
+            value = waiting.pop()
+            if isinstance(value, (Node, Relationship)):
+                found[value] = None
+            elif isinstance(value, Path):
+                waiting += reversed([*value.nodes, *value.relationships])
+            elif isinstance(value, Mapping):
+                waiting += reversed([*value.values()])
+            elif isinstance(value, list):
+                waiting += reversed(value)
+    return list(found)
+
+
+def networkx_graph(entities: Iterable[Node | Relationship], *, flat: bool) -> Any:
+    """Build the ``networkx.MultiDiGraph`` that ``Result.to_networkx`` describes.
+
+    An end that is not among the entities is a node without attributes.
+    """
+    graph = needed("networkx").MultiDiGraph()
+    for entity in entities:
+        if isinstance(entity, Node):
+            labels = "".join(f":{label}" for label in entity.labels) if flat else entity.labels
+            graph.add_node(entity.id)
+            graph.nodes[entity.id].update(_attributes(entity, flat, "labels", labels))
+        else:
+            edge = entity.start, entity.end, graph.add_edge(entity.start, entity.end, entity.id)
+            graph.edges[edge].update(_attributes(entity, flat, "type", entity.type))
+    return graph
+
+
+def _attributes(entity: Node | Relationship, flat: bool, name: str, value: Any) -> dict[str, Any]:
+    properties = entity.properties.items()
+    found = {f"{k}_" if k == name else k: _flat(one) if flat else one for k, one in properties}
+    return {**found, name: value}
+
+
+def _flat(value: Any) -> bool | int | float | str:
+    if isinstance(value, (bool, int, float, str)):
+        return value
+    value = value.to_native() if isinstance(value, NumberVector) else value
+    if isinstance(value, (list, tuple)) and not isinstance(value, (Duration, Point)):
+        return json.dumps([_flat(member) for member in value], ensure_ascii=False)
+    return scalar_text(value)

@@ -1,0 +1,175 @@
+"""Values of Python programs as those of the graph: the types that Neo4j's driver takes, and more.
+
+datetime.date, time, datetime, timedelta     the temporal types, also of subclasses
+NumPy scalars and arrays                     numbers, strings, temporal values; lists of them
+pandas Timestamp, Timedelta, NaT and NA      temporal values, null
+Series, indexes and arrays                   lists, with null for a missing value
+frames of pandas, polars and Arrow           lists with a map for each row
+any Mapping, set, range, generator's list    maps and lists
+"""
+
+from __future__ import annotations
+
+import datetime as native
+from collections.abc import Callable, Mapping, Sequence, Set
+from fractions import Fraction
+from functools import cache, lru_cache
+from typing import Any
+from zoneinfo import ZoneInfo
+
+import numpy as np
+from neo4j.spatial import Point
+from neo4j.time import Date, DateTime, Duration, Time
+
+from rayft.actors.tools.data_frames.frame import Frame, cell_value, is_frame, series_values
+from rayft.graph.values.temporal.values import date_time_of_instant
+
+__all__ = ["plain"]
+
+_EPOCH = native.datetime(1970, 1, 1)
+# NumPy's units of time. Its own conversions between them overflow without an error.
+_MONTHS_OF_UNIT = {"Y": 12, "M": 1}
+_SECONDS_OF_UNIT: dict[str, int | Fraction] = {
+    "W": 604_800,
+    "D": 86_400,
+    "h": 3_600,
+    "m": 60,
+    "s": 1,
+    "ms": Fraction(1, 10**3),
+    "us": Fraction(1, 10**6),
+    "ns": Fraction(1, 10**9),
+    "ps": Fraction(1, 10**12),
+    "fs": Fraction(1, 10**15),
+    "as": Fraction(1, 10**18),
+    "generic": Fraction(1, 10**9),
+}
+
+
+def plain(value: Any) -> Any:
+    """Convert a value to types that PackStream has. Other values are returned unchanged."""
+    kind = type(value)
+    if kind in _PLAIN:
+        return value
+    if kind is native.date:
+        return _day(value)
+    if kind is list or kind is tuple:
+        is_plain = _PLAIN.issuperset(map(type, value))
+        return list(value) if is_plain else [plain(item) for item in value]
+    if kind is dict:
+        return {key: plain(item) for key, item in value.items()}
+    if isinstance(value, (np.ndarray, np.generic)):
+        return _of_numpy(value)
+    if is_frame(value):
+        frame = Frame.of(value)
+        return plain(frame.rows(0, frame.row_count))
+    if kind.__module__.partition(".")[0] == "pandas":
+        return _of_pandas(value)
+    values = series_values(value)
+    return _of_other(value) if values is None else plain(values)
+
+
+_PLAIN = frozenset(
+    (type(None), bool, int, float, str, bytes, bytearray, Date, DateTime, Duration, Time)
+)
+
+
+_day = lru_cache(maxsize=50_000)(Date.from_native)  # days recur, and are slow to make
+
+
+def _of_other(value: Any) -> Any:
+    for kind, convert in _native().items():
+        if isinstance(value, kind):
+            return convert(value)
+    if isinstance(value, Mapping):
+        return {key: plain(item) for key, item in value.items()}
+    if isinstance(value, (Set, Sequence)) and not isinstance(value, (str, bytes, bytearray)):
+        return value if isinstance(value, Point) else [plain(item) for item in value]
+    return value
+
+
+@cache
+def _native() -> dict[type, Callable[[Any], Any]]:
+    return {  # a datetime is a date, too
+        native.datetime: _date_time,
+        native.date: Date.from_native,
+        native.time: Time.from_native,
+        native.timedelta: _duration,
+    }
+
+
+def _date_time(value: native.datetime, nanoseconds: int = 0) -> DateTime:
+    if value.fold and value.tzinfo is not None:  # the repeated hour; the driver takes the first
+        microseconds = (value - _EPOCH.replace(tzinfo=native.UTC)) // native.timedelta.resolution
+        is_known = isinstance(value.tzinfo, ZoneInfo)
+        zone = (
+            value.tzinfo if is_known else native.timezone(value.utcoffset() or native.timedelta())
+        )
+        return date_time_of_instant(microseconds * 1000 + nanoseconds, zone)
+    moment = DateTime.from_native(value)
+    return _with_nanoseconds(moment, moment.nanosecond + nanoseconds) if nanoseconds else moment
+
+
+def _duration(value: native.timedelta, nanoseconds: int = 0) -> Duration:
+    return Duration(
+        days=value.days, seconds=value.seconds, nanoseconds=value.microseconds * 1000 + nanoseconds
+    )
+
+
+def _of_numpy(value: Any) -> Any:
+    """An array becomes a list of its elements, a scalar what Python has for it."""
+    kind, fields = value.dtype.kind, value.dtype.names
+    if kind not in "mM" and not fields:
+        return plain((value.astype("float64") if kind == "f" else value).tolist())
+    if value.ndim:
+        return [_of_numpy(item) for item in value]
+    if fields:
+        return [plain(value[name]) for name in fields]
+    if value != value:  # NaT
+        return None
+    unit, multiple = np.datetime_data(value.dtype)
+    count = int(value.astype("int64")) * multiple
+    if kind == "m" and unit in _MONTHS_OF_UNIT:
+        return Duration(months=count * _MONTHS_OF_UNIT[unit])
+    if kind == "m":
+        return Duration(nanoseconds=_nanoseconds(count, unit))
+    try:
+        return _moment(count, unit)
+    except (OverflowError, ValueError):
+        raise ValueError(f"{value} is not within the years 1 to 9999") from None
+
+
+def _nanoseconds(count: int, unit: str) -> int:
+    seconds = _SECONDS_OF_UNIT[unit]
+    return count * 10**9 * seconds.numerator // seconds.denominator
+
+
+def _moment(count: int, unit: str) -> Date | DateTime:
+    """The moment that is ``count`` units after the start of 1970."""
+    if unit in _MONTHS_OF_UNIT:
+        years, months = divmod(count * _MONTHS_OF_UNIT[unit], 12)
+        return DateTime.from_native(_EPOCH.replace(year=_EPOCH.year + years, month=1 + months))
+    seconds, rest = divmod(_nanoseconds(count, unit), 10**9)
+    moment = _EPOCH + native.timedelta(seconds=seconds)
+    if unit == "D":
+        return Date.from_native(moment.date())
+    return _with_nanoseconds(DateTime.from_native(moment), rest)
+
+
+def _of_pandas(value: Any) -> Any:
+    name = type(value).__name__
+    if name in ("NaTType", "NAType"):
+        return None
+    if name == "Timestamp":
+        return _date_time(value.to_pydatetime(warn=False), value.nanosecond)
+    if name == "Timedelta":
+        return _duration(value, value.nanoseconds)
+    if name == "MultiIndex":
+        return plain(list(value))
+    if not hasattr(value, "isna"):
+        return cell_value(value)
+    cells = zip(value, value.isna(), strict=True)  # of a Series, an Index or an array
+    return [None if is_missing else plain(cell_value(cell)) for cell, is_missing in cells]
+
+
+def _with_nanoseconds(moment: DateTime, nanoseconds: int) -> DateTime:
+    return moment.replace(nanosecond=nanoseconds)

@@ -1,0 +1,188 @@
+"""Batches of some thousand nodes or relationships from files, stored by columns."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from decimal import Decimal
+from enum import Enum, auto
+from itertools import islice
+from typing import Any, Final, Protocol
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.actors.tools.transfer.entities import NodeRow, Origin, RelationshipRow, Skipped
+from rayft.actors.tools.transfer.typed_text import text_of
+from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, Operation, WriteSet
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = [
+    "KEY_SEPARATOR",
+    "Batch",
+    "Identity",
+    "Keys",
+    "Matching",
+    "Source",
+    "batches_of",
+    "id_text",
+]
+
+KEY_SEPARATOR: Final = "\x1f"  # between the parts of an id that has several columns
+_ROWS: Final = 10_000
+
+
+class Matching(Enum):
+    """What becomes of a row whose node or relationship the graph has already."""
+
+    NEVER = auto()  # no look-up is made: each row is new
+    UPDATE = auto()  # it gets the row's values
+    FIRST = auto()  # the same, but rows may repeat: the first one with each key counts
+    REMOVE = auto()  # rows of an empty foreign key: they only replace what their node has
+
+
+@dataclass(frozen=True, slots=True)
+class Identity:
+    """What identifies nodes in the graph: a label, and the properties of their key."""
+
+    label: str  # empty: the first label of each row
+    properties: tuple[str, ...]
+    types: tuple[str, ...] = ()  # of the properties, as far as they are known
+
+
+@dataclass(frozen=True, slots=True)
+class Keys:
+    """A column of ids from a file, which all belong to one id space."""
+
+    space: str
+    texts: Sequence[Any]  # all are text where a row is kept
+    identity: Identity | None = None  # how these nodes are found if the import has not made them
+
+    def take(self, rows: Iterable[int]) -> Keys:
+        """Return the ids of the given rows."""
+        return replace(self, texts=[self.texts[row] for row in rows])
+
+
+@dataclass(frozen=True, slots=True)
+class Batch:
+    """Rows of one imported file, stored by columns: all nodes, or all relationships."""
+
+    file: str
+    lines: IntArray
+    names: Sequence[Sequence[str]]  # sets of labels, or types of relationships, each alone
+    kinds: IntArray  # which of ``names`` each row has
+    properties: dict[str, Vector]
+    # Of nodes: their own ids. Without them, no relationship can refer to the nodes. Of
+    # relationships: those of both ends.
+    keys: Sequence[Keys] = ()
+    ends: Sequence[IntArray] = ()  # of relationships, once the ids in the graph are known
+    skipped: Sequence[Skipped] = field(default=())
+    # The properties by which a row finds its node, or with its ends its relationship, in the graph.
+    # None: by all of them.
+    match_by: tuple[str, ...] | None = None
+    matching: Matching = Matching.NEVER
+    # Of a foreign key: the end (0 or 1) that has no other such relationship, and the label at the
+    # other end.
+    single: tuple[int, str] | None = None
+    # Of a foreign key: the end that is the row's own node, and the key's columns that are no
+    # properties. The node gets these where they refer to nothing.
+    own_end: int | None = None
+    key_values: dict[str, Vector] = field(default_factory=dict)
+
+    def __len__(self) -> int:
+        return len(self.lines)
+
+    def take(self, rows: npt.NDArray[Any]) -> Batch:
+        """Return a batch of the given rows, which are indices or a mask."""
+        numbers = np.arange(len(self))[rows].tolist() if self.keys else []
+        return replace(
+            self,
+            lines=self.lines[rows],
+            kinds=self.kinds[rows],
+            properties={name: vector.take(rows) for name, vector in self.properties.items()},
+            key_values={name: vector.take(rows) for name, vector in self.key_values.items()},
+            keys=[key.take(numbers) for key in self.keys],
+            ends=[ids[rows] for ids in self.ends],
+            skipped=(),
+        )
+
+    def without(self, rows: Collection[int]) -> Batch:
+        """Return a batch without the given rows."""
+        kept = np.ones(len(self), np.bool_)
+        kept[list(rows)] = False
+        return replace(self.take(kept), skipped=self.skipped)
+
+    def origin(self, row: int) -> Origin:
+        """The file and line that a row of the batch comes from."""
+        return Origin(self.file, self.lines.item(row))
+
+    def write_set(self) -> WriteSet:
+        """The write set that creates the rows, with new nodes numbered from 0."""
+        filled = {name: v for name, v in self.properties.items() if not v.null_mask().all()}
+        order = np.argsort(self.kinds, kind="stable")
+        bounds = np.searchsorted(self.kinds[order], np.arange(len(self.names) + 1)).tolist()
+        operations: list[Operation] = []
+        for names, start, stop in zip(self.names, bounds[:-1], bounds[1:], strict=True):
+            if start == stop:
+                continue
+            rows = order[start:stop]
+            whole = len(rows) == len(self)
+            columns = {
+                name: vector if whole else vector.take(rows) for name, vector in filled.items()
+            }
+            if self.ends:
+                sources, targets = (ids[rows] for ids in self.ends)
+                ends = (sources, targets, columns)
+                operations.append(CreateRelationships(rows, names[0], *ends))
+            else:
+                operations.append(CreateNodes(rows, tuple(names), columns))
+        return WriteSet([*operations])
+
+
+class Source(Protocol):
+    """The input of an import, which yields the same batches of rows each time it is read."""
+
+    def nodes(self) -> Iterator[Batch]: ...
+
+    def relationships(self) -> Iterator[Batch]: ...
+
+
+def id_text(cell: Any) -> str:
+    """An id as text: ids are equal if their texts are, whatever types their files gave them."""
+    if type(cell) is int:
+        return str(cell)
+    if isinstance(cell, (float, Decimal)) and math.isfinite(cell) and cell == int(cell):
+        cell = int(cell)  # as pandas writes whole numbers of a column with gaps
+    return cell.hex() if isinstance(cell, (bytes, bytearray)) else text_of(cell)
+
+
+def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[Batch]:
+    """Gather rows into batches. The rows must be all nodes, or all relationships, of one file."""
+    remaining = iter(rows)
+    while some := list(islice(remaining, _ROWS)):
+        skipped = [row for row in some if isinstance(row, Skipped)]
+        found = [row for row in some if not isinstance(row, Skipped)]
+        numbers: dict[tuple[str, ...], int] = {}
+        kinds = [numbers.setdefault(_names(row), len(numbers)) for row in found]
+        names = dict.fromkeys(name for row in found for name in row.properties)
+        yield Batch(
+            some[0].origin.file,
+            np.array([row.origin.line for row in found], np.int64),
+            list(numbers),
+            np.array(kinds, np.int64),
+            {name: Vector.from_values([r.properties.get(name) for r in found]) for name in names},
+            _keys(found) if found else (),
+            skipped=skipped,
+        )
+
+
+def _names(row: NodeRow | RelationshipRow) -> tuple[str, ...]:
+    return tuple(row.labels) if isinstance(row, NodeRow) else (row.type,)
+
+
+def _keys(rows: Sequence[NodeRow | RelationshipRow]) -> list[Keys]:
+    if isinstance(rows[0], NodeRow):
+        return [Keys("", [row.key for row in rows if isinstance(row, NodeRow)])]
+    ends = [(row.start, row.end) for row in rows if isinstance(row, RelationshipRow)]
+    return [Keys("", texts) for texts in zip(*ends, strict=True)]

@@ -1,0 +1,253 @@
+"""Matches the rows of an import with the nodes and relationships that the graph has.
+
+A row with a key finds what has that key. A row without one finds what has the same properties, and
+each such node or relationship is found once: two equal rows stay two. Only what the graph had when
+this run began is looked for, so an import into empty labels and types asks nothing more. Answers
+come as one row of lists, because the driver is slow with many rows.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from itertools import repeat
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.driver_values import is_vector
+from rayft.actors.tools.transfer.entity_batches import (
+    KEY_SEPARATOR,
+    Batch,
+    Identity,
+    Keys,
+    Matching,
+    Source,
+    id_text,
+)
+from rayft.actors.tools.transfer.id_table import NOWHERE
+from rayft.actors.tools.transfer.typed_lists import list_text
+from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
+from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.number_vectors import NumberVector
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["SEVERAL", "Existing", "Matches", "has_first_nodes"]
+
+SEVERAL: Final = -2  # instead of an id: more than one node has the key
+_IDS_A_QUERY: Final = 50_000
+_KEYS_A_QUERY: Final = 20_000
+_FIRST_NODES: Final = 5
+
+_BETWEEN: Final = """
+UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last {condition}
+RETURN collect(id(r)), collect(id(a)), collect(id(b)), {properties}
+"""
+
+
+@dataclass(slots=True)
+class Matches:
+    """The existing nodes or relationships that match the rows of a batch."""
+
+    ids: IntArray  # of each row's node or relationship; NOWHERE for a new one
+    stale: dict[int, list[int]] = field(default_factory=dict)  # relationships that a row replaces
+
+
+class Existing:
+    """Looks an import's rows up in the graph. It must see each batch once, in order."""
+
+    def __init__(self, database: Database) -> None:
+        self._database = database
+        self._last_ids: dict[str, int] = {}
+        self._remembered: dict[Identity, dict[str, int]] = {}
+        self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
+        self._taken: set[int] = set()  # relationships that a row without a key has found
+
+    def nodes_with(self, keys: Keys) -> IntArray:
+        """Look up the node for each id; ``NOWHERE`` if none matches, ``SEVERAL`` if many do."""
+        assert keys.identity is not None
+        if (known := self._remembered.get(keys.identity)) is None:
+            return self._by_key(keys.identity, keys.texts)
+        wanted = [text for text in dict.fromkeys(keys.texts) if text not in known]
+        for start in range(0, len(wanted), _KEYS_A_QUERY):
+            some = wanted[start : start + _KEYS_A_QUERY]
+            known.update(zip(some, self._by_key(keys.identity, some).tolist(), strict=True))
+        return np.fromiter(map(known.__getitem__, keys.texts), np.int64, len(keys.texts))
+
+    def nodes_having(self, ids: IntArray, name: str) -> list[int]:
+        """Those of some nodes that have a property."""
+        has = f"x.{quoted_name(name)} IS NOT NULL"
+        query = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND {has} RETURN collect(i)"
+        return list(self._database.run(query, {"ids": ids.tolist()})[0][0])
+
+    def remember(self, identity: Identity) -> None:
+        """Make ``nodes_with`` cache the look-ups of nodes with this identity."""
+        self._remembered.setdefault(identity, {})
+
+    def matches(self, batch: Batch) -> Matches:
+        found = Matches(np.full(len(batch), NOWHERE, np.int64))
+        for kind, names in enumerate(batch.names):
+            patterns = [f"()-[x:{quoted_name(n)}]->()" if batch.ends else _node(n) for n in names]
+            # Also for rows that look for nothing: what they create is not there before this run.
+            lasts = [self._last_id(pattern) for pattern in patterns]
+            if batch.matching is Matching.NEVER or not names or lasts[0] == NOWHERE:
+                continue
+            rows = np.flatnonzero(batch.kinds == kind)
+            some = batch.take(rows)
+            if batch.ends:
+                self._relationships(some, names[0], lasts[0], rows, found)
+            elif batch.match_by is None:
+                found.ids[rows] = self._by_properties(some, names[0], lasts[0])
+            else:
+                (keys,) = some.keys
+                assert keys.identity is not None
+                identity = Identity(names[0], keys.identity.properties, keys.identity.types)
+                ids = self._by_key(identity, keys.texts)
+                found.ids[rows] = np.where(ids > lasts[0], NOWHERE, ids)
+        return found
+
+    def _last_id(self, pattern: str) -> int:
+        """The highest id of a label or type that the graph had at the first such look-up."""
+        if pattern not in self._last_ids:
+            ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
+            self._last_ids[pattern] = NOWHERE if last is None else last
+        return self._last_ids[pattern]
+
+    def _by_key(self, identity: Identity, texts: Sequence[str]) -> IntArray:
+        names = [f"x.{quoted_name(name)}" for name in identity.properties]
+        parts = [text.split(KEY_SEPARATOR, len(names) - 1) for text in set(texts)]
+        # Lists for several properties would be looked up in all their combinations.
+        different = [{part[n] for part in parts} for n in range(len(names))]
+        best = max(range(len(names)), key=lambda n: len(different[n]))
+        values = {"values": [v for t in different[best] for v in _values(t, identity.types[best])]}
+        others = "".join(f" AND {name} IS NOT NULL" for name in names if name != names[best])
+        columns = ", ".join(f"collect({name})" for name in ("id(x)", *names))
+        query = (
+            f"MATCH {_node(identity.label)} WHERE {names[best]} IN $values{others} RETURN {columns}"
+        )
+        found: dict[str, int] = {}
+        for node, *key in zip(*self._database.run(query, values)[0], strict=True):
+            text = KEY_SEPARATOR.join(map(id_text, key))
+            found[text] = SEVERAL if text in found else node
+        return np.array([found.get(text, NOWHERE) for text in texts], np.int64)
+
+    def _by_properties(self, batch: Batch, label: str, last: int) -> list[int]:
+        if label not in self._keyless:
+            nodes = self._keyless[label] = {}
+            query = f"MATCH {_node(label)} WHERE id(x) <= $last RETURN id(x) ORDER BY id(x) DESC"
+            ids = [node for (node,) in self._database.run(query, {"last": last})]
+            query = "UNWIND $ids AS i MATCH (x) WHERE id(x) = i RETURN i, properties(x)"
+            for start in range(0, len(ids), _IDS_A_QUERY):
+                some = ids[start : start + _IDS_A_QUERY]
+                for node, properties in self._database.run(query, {"ids": some}):
+                    nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
+        likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in _rows(batch))
+        return [ids.pop() if ids else NOWHERE for ids in likes]
+
+    def _relationships(
+        self, batch: Batch, kind: str, last: int, rows: IntArray, found: Matches
+    ) -> None:
+        match_by = batch.match_by
+        own, other_label = batch.single or (_scattered_end(batch), "")
+        query = _BETWEEN.format(
+            type=quoted_name(kind),
+            end="ab"[own],
+            condition=f"AND {'ba'[own]}:{quoted_name(other_label)}" if other_label else "",
+            properties="collect(null)" if match_by == () else "collect(properties(r))",
+        )
+        parameters = {"ids": distinct(batch.ends[own]).tolist(), "last": last}
+        known: dict[Hashable, list[int]] = defaultdict(list)
+        at_node: dict[int, list[int]] = defaultdict(list)
+        ((*ids, maps),) = self._database.run(query, parameters)
+        for relationship, *ends, properties in zip(*ids, maps or repeat({}), strict=False):
+            if match_by is not None or relationship not in self._taken:
+                known[*ends, _fingerprint(properties, match_by)].append(relationship)
+                at_node[ends[own]].append(relationship)
+        starts, ends = (ids.tolist() for ids in batch.ends)
+        for row, *pair, properties in zip(rows.tolist(), starts, ends, _rows(batch), strict=True):
+            likes = known.get((*pair, _fingerprint(properties, match_by)))
+            if batch.matching is Matching.REMOVE:
+                found.stale[row] = at_node.pop(pair[own], [])
+            elif likes and match_by is None:
+                self._taken.add(likes[-1])
+                found.ids[row] = likes.pop()
+            elif likes:
+                found.ids[row] = likes[0]
+            elif batch.single and pair[own] in at_node:
+                found.stale[row] = at_node.pop(pair[own])
+
+
+def has_first_nodes(database: Database, source: Source) -> bool:
+    """Whether the graph has nodes that equal the first ones of a source."""
+    batch = next(source.nodes(), None)
+    if batch is None:
+        return False
+    batch = batch.take(np.arange(min(len(batch), _FIRST_NODES)))
+    found = []
+    for kind, row in zip(batch.kinds.tolist(), _rows(batch), strict=True):
+        plain = {name: value for name, value in row.items() if type(value) in (int, str)}
+        if plain:
+            labels = "".join(f":{quoted_name(label)}" for label in batch.names[kind])
+            equal = " AND ".join(f"x.{quoted_name(name)} = $v[{n}]" for n, name in enumerate(plain))
+            query = f"MATCH (x{labels}) WHERE {equal} RETURN properties(x) LIMIT 100"
+            likes = database.run(query, {"v": list(plain.values())})
+            found.append(_fingerprint(row) in (_fingerprint(like) for (like,) in likes))
+            if not found[-1]:
+                break
+    return bool(found) and all(found)
+
+
+def _node(label: str) -> str:
+    return f"(x:{quoted_name(label)})"
+
+
+def _scattered_end(batch: Batch) -> int:
+    """The end (0 or 1) of a batch's relationships that has more distinct nodes."""
+    return int(len(distinct(batch.ends[1])) > len(distinct(batch.ends[0])))
+
+
+def _values(text: str, kind: str) -> list[Any]:
+    """The values that may stand for an id in the graph, where it may have another type."""
+    if len(text) < 19 and text.isdecimal() and kind in ("long", "string"):
+        return [text, int(text)]
+    values: list[Any] = [text]
+    if text.lstrip("-").isdigit():
+        kinds = ["long"]
+    elif kind in ("string", "long", "uuid"):
+        kinds = []
+    else:
+        kinds = ["double", "boolean", "date", "localdatetime", "datetime"]
+    for one in kinds + ["uuid"] * (len(text) == 36 and text[8] == "-"):
+        with suppress(ValueError):
+            values.append(parse_scalar(text, one, DEFAULT_READING))
+    if kind != "string":
+        with suppress(ValueError):
+            values.append(bytes.fromhex(text))
+    return values
+
+
+def _rows(batch: Batch) -> Iterator[dict[str, Any]]:
+    columns = {name: vector.to_list() for name, vector in batch.properties.items()}
+    for row in range(len(batch)):
+        yield {name: cells[row] for name, cells in columns.items() if cells[row] is not None}
+
+
+def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:
+    """A hashable form of properties that is the same for a file's and the driver's values."""
+    return frozenset(
+        (name, _comparable(value))
+        for name, value in properties.items()
+        if names is None or name in names
+    )
+
+
+def _comparable(value: Any) -> Hashable:
+    if type(value) in (int, float):
+        return id_text(value)
+    if isinstance(value, NumberVector) or is_vector(value):
+        return tuple(value.to_native())
+    return type_of(value), list_text(value, raw=False)[0]

@@ -1,0 +1,72 @@
+"""Exports the graph or a query's rows from one state of a running cluster.
+
+All is read in one transaction in read mode, which sees one state from its first statement on. Rows
+are written as they arrive, so memory does not grow with the graph.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import Any, Final
+
+import neo4j
+
+from rayft.actors.tools.transfer.driver_values import with_local_times
+from rayft.actors.tools.transfer.entities import GraphWriter
+
+__all__ = ["GraphReader", "one_state"]
+
+FETCH_ROWS: Final = 2_000
+
+# An import that is under way has records in the graph.
+_NODES: Final = """
+MATCH (n) WHERE NOT n:RayftImport RETURN id(n), labels(n), properties(n)
+"""
+_RELATIONSHIPS: Final = """
+MATCH (a)-[r]->(b) RETURN id(a), id(b), type(r), properties(r)
+"""
+
+
+@contextmanager
+def one_state(driver: neo4j.Driver, database: str | None) -> Iterator[neo4j.Transaction]:
+    """A transaction whose statements all see one state of the graph."""
+    options: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "fetch_size": FETCH_ROWS}
+    with (
+        driver.session(database=database, **options) as session,
+        session.begin_transaction() as transaction,
+    ):
+        yield transaction
+
+
+class GraphReader:
+    """Reads the whole graph within a transaction."""
+
+    def __init__(self, transaction: neo4j.Transaction) -> None:
+        self._transaction = transaction
+        self.nodes = self._count("MATCH (n) WHERE NOT n:RayftImport RETURN count(n)")
+        self.relationships = self._count("MATCH ()-[r]->() RETURN count(r)")
+
+    def _count(self, query: str) -> int:
+        return int(self._transaction.run(query).single(strict=True)[0])
+
+    def schema(self) -> Sequence[str]:
+        """The statements that create the graph's indexes and constraints."""
+        found = []
+        for query in (
+            "SHOW CONSTRAINTS YIELD createStatement",
+            "SHOW INDEXES YIELD createStatement, owningConstraint "
+            "WHERE owningConstraint IS NULL RETURN createStatement",
+        ):
+            found += [row[0] for row in self._transaction.run(query)]
+        return found
+
+    def write(self, writer: GraphWriter, progress: Callable[[], None]) -> Sequence[str]:
+        """Write all nodes and relationships, and return the writer's notes for the user."""
+        for row in self._transaction.run(_NODES):
+            writer.node(*with_local_times(row.values()))
+            progress()
+        for row in self._transaction.run(_RELATIONSHIPS):
+            writer.relationship(*with_local_times(row.values()))
+            progress()
+        return writer.finish()

@@ -1,0 +1,214 @@
+"""Which files an import has, and which reader takes each of them.
+
+The first bytes of a file say what it is. Its name only decides where text can be several things.
+"""
+
+from __future__ import annotations
+
+import glob
+import hashlib
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.graphml import GraphMLSource
+from rayft.actors.tools.transfer.json_lines import JsonLinesSource, is_graph_record
+from rayft.actors.tools.transfer.mapping.options import NODES, RELATIONSHIPS, NamedTable, Options
+from rayft.actors.tools.transfer.tables.arrow_tables import ParquetTable, is_part, parts_in
+from rayft.actors.tools.transfer.tables.csv_tables import CsvTable
+from rayft.actors.tools.transfer.tables.csv_writer import HEADER_END, SCHEMA_FILE
+from rayft.actors.tools.transfer.tables.json_tables import first_object, json_tables
+from rayft.actors.tools.transfer.tables.sqlite_tables import sqlite_tables
+from rayft.actors.tools.transfer.tables.table import Table, table_name
+from rayft.actors.tools.transfer.tables.workbook_tables import workbook_tables
+from rayft.actors.tools.transfer.text_files import TextFile, open_bytes
+
+__all__ = ["Files", "find_files", "name_of"]
+
+_FORMATS: Final = {
+    **dict.fromkeys((".csv", ".tsv", ".txt"), "CSV"),
+    **dict.fromkeys((".jsonl", ".ndjson", ".json"), "JSON"),
+    **dict.fromkeys((".cypher", ".cypherl", ".cql"), "Cypher"),
+    **dict.fromkeys((".xlsx", ".xlsm", ".xlsb", ".xls", ".ods"), "workbook"),
+    **dict.fromkeys((".sqlite", ".sqlite3", ".db"), "SQLite"),
+    ".parquet": "Parquet",
+    ".graphml": "GraphML",
+}
+_BEGINNINGS: Final = {
+    b"PAR1": "Parquet",
+    b"SQLite format 3\0": "SQLite",
+    b"PK\3\4": "workbook",
+    b"\xd0\xcf\x11\xe0": "workbook",
+    b"<?xml": "GraphML",
+    b"<graphml": "GraphML",
+    b'{"': "JSON",
+    b"[{": "JSON",
+}
+_NO_DATA: Final = ("readme", "license", "licence")
+_DIGEST_BYTES: Final = 1 << 20
+
+
+@dataclass
+class Files:
+    """The files of an import, sorted into tables, whole graphs and scripts."""
+
+    tables: list[NamedTable] = field(default_factory=list)
+    graphs: list[JsonLinesSource | GraphMLSource] = field(default_factory=list)
+    scripts: list[Path] = field(default_factory=list)
+    paths: list[Path] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+    def add(
+        self, group: Sequence[Path], options: Options, kind: str = "", names: Sequence[str] = ()
+    ) -> None:
+        """Open a group of files as one input.
+
+        ``kind`` and ``names`` are given by its flag, if any.
+        """
+        self.paths += group
+        form = _format(group[-1], is_named=bool(kind))
+        if form == "CSV":
+            table = CsvTable(group, options.delimiter, options.encoding, options.dialect)
+            self.tables.append(NamedTable(table, kind, tuple(names)))
+            return
+        if all(map(is_part, group)):
+            self.tables.append(NamedTable(ParquetTable(group), kind, tuple(names)))
+            return
+        for path in group:
+            tables = _chosen(self._open(path, form, options), path, options, is_named=bool(kind))
+            if kind and not tables:
+                raise FileProblem(f"{path} is a whole graph, not a table: name it without --{kind}")
+            self.tables += [NamedTable(table, kind, tuple(names)) for table in tables]
+
+    def _open(self, path: Path, form: str, options: Options) -> list[Table]:
+        if form == "Parquet":
+            return [ParquetTable([path])]
+        if form == "SQLite":
+            return sqlite_tables(path, options.encoding)
+        if form == "workbook":
+            return workbook_tables(path)
+        if form == "Cypher":
+            self.scripts.append(path)
+        elif form == "GraphML":
+            self.graphs.append(GraphMLSource(path))
+        else:
+            file = TextFile(path, options.encoding)
+            is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
+            if not (is_graph_record(first_object(file)) or is_empty_export):
+                return json_tables(file)
+            self.graphs.append(JsonLinesSource(file))
+        return []
+
+
+def find_files(
+    paths: Iterable[Path], nodes: Iterable[str], relationships: Iterable[str], options: Options
+) -> Files:
+    """Open all files that a command names.
+
+    Args:
+        paths: files of any form, and folders of them.
+        nodes: ``Label1:Label2=header.csv,data.csv``, as ``neo4j-admin`` takes them.
+        relationships: ``TYPE=header.csv,data.csv``.
+
+    Raises:
+        FileProblem: one of them cannot be read, or its form is unknown.
+    """
+    files = Files()
+    for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
+        for text in given:
+            names, group = _group(text)
+            labels = names.split(":") if kind == NODES else [names]
+            files.add(group, options, kind, [label for label in labels if label])
+    for path in paths:
+        for group in _groups_in(path, files.notes):
+            files.add(group, options)
+    parts = [named.table.part.lower() for named in files.tables]
+    for name in options.table:
+        if name.lower() not in parts:
+            raise FileProblem(f"--table: no file has a sheet or table {name!r}")
+    return files
+
+
+def _chosen(tables: list[Table], path: Path, options: Options, *, is_named: bool) -> list[Table]:
+    """The sheets or tables of a file that ``--table`` names, or all."""
+    if not tables or not tables[0].part:
+        return tables
+    wanted = {name.lower() for name in options.table}
+    chosen = [table for table in tables if not wanted or table.part.lower() in wanted]
+    if is_named and len(chosen) > 1 and not wanted:
+        chosen = [table for table in chosen if table.part.lower() == table_name(path).lower()]
+    if not chosen or (is_named and len(chosen) > 1):
+        parts = ", ".join(table.part for table in tables)
+        raise FileProblem(f"{path} has the tables {parts}: choose with --table NAME")
+    return chosen
+
+
+def _format(path: Path, *, is_named: bool) -> str:
+    try:
+        with open_bytes(path) as file:
+            beginning = file.read(64).removeprefix(b"\xef\xbb\xbf").lstrip()
+    except (OSError, EOFError) as error:
+        raise FileProblem(f"{path} cannot be read: {error}") from None
+    found = next((form for mark, form in _BEGINNINGS.items() if beginning.startswith(mark)), "")
+    found = found or _FORMATS.get(_form(path), "CSV" if is_named else "")
+    if not found:
+        raise FileProblem(
+            f"{path}: files that end in {_form(path) or 'nothing'} are not known; known are "
+            f"{' '.join(_FORMATS)}, and text packed as .gz"
+        )
+    return found
+
+
+def _form(path: Path) -> str:
+    return Path(path.name.removesuffix(".gz")).suffix.lower()
+
+
+def _group(text: str) -> tuple[str, list[Path]]:
+    """Parse ``NAMES=file,file`` into the names and the files, expanding wildcards."""
+    names, _, rest = text.rpartition("=")
+    paths: list[Path] = []
+    for name in rest.strip("\"'").split(","):
+        found = sorted(glob.glob(name)) if set(name) & set("*?[") else [name]
+        if not found:
+            raise FileProblem(f"there are no files {name}")
+        for path in map(Path, found):
+            paths += (path.is_dir() and parts_in(path)) or [path]
+    return names, paths
+
+
+def _groups_in(path: Path, notes: list[str]) -> list[list[Path]]:
+    """Group the files of a path or folder, with a separate header first in its group."""
+    if not path.is_dir():
+        return [[path]]
+    if parts := parts_in(path):
+        return [parts]
+    groups: list[list[Path]] = []
+    for file in sorted(path.iterdir()):
+        if file.name.endswith((HEADER_END, ".args")) or file.name.startswith((".", "~$")):
+            continue
+        if file.is_dir() and (parts := parts_in(file)):
+            groups.append(parts)
+            continue
+        if file.is_dir() or _form(file) not in _FORMATS or file.stem.lower() in _NO_DATA:
+            notes.append(f"{file} is no file of data, and was left out")
+            continue
+        header = file.with_name(file.name.removesuffix(".gz").removesuffix(".csv") + HEADER_END)
+        groups.append([header, file] if header.exists() else [file])
+    if not groups:
+        raise FileProblem(f"{path} has no files that can be imported")
+    return sorted(groups, key=lambda group: group[0].name == SCHEMA_FILE)
+
+
+def name_of(paths: Sequence[Path], flags: str) -> str:
+    """The name of an import: a digest of its files' contents and its flags."""
+    digest = hashlib.sha256(flags.encode())
+    for path in paths:
+        with path.open("rb") as file:
+            size = file.seek(0, 2)
+            digest.update(f"{path.name} {size} ".encode())
+            for place in (0, max(size - _DIGEST_BYTES, 0)):
+                file.seek(place)
+                digest.update(file.read(_DIGEST_BYTES))
+    return digest.hexdigest()[:24]

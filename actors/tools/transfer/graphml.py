@@ -1,0 +1,283 @@
+"""GraphML, as Gephi, yEd, NetworkX and APOC read and write it.
+
+GraphML has five types of values. Others are text, and the description of their key names the type.
+Labels are in the attribute ``labels`` (``:Person:Writer``), types of relationships in ``label``.
+Labels with a colon are also in a key of their own. TinkerPop has both in the keys ``labelV`` and
+``labelE``.
+"""
+
+from __future__ import annotations
+
+import re
+import tempfile
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import IO, Any, Final
+from xml.parsers import expat
+from xml.sax.saxutils import escape, quoteattr
+
+from rayft.actors.tools.transfer.entities import (
+    FileProblem,
+    NodeRow,
+    Origin,
+    RelationshipRow,
+    Skipped,
+)
+from rayft.actors.tools.transfer.entity_batches import Batch, batches_of
+from rayft.actors.tools.transfer.tables.csv_columns import is_type
+from rayft.actors.tools.transfer.text_files import open_bytes
+from rayft.actors.tools.transfer.typed_lists import list_text
+from rayft.actors.tools.transfer.typed_text import (
+    DEFAULT_READING,
+    parse_list,
+    parse_scalar,
+    split_list,
+    type_of,
+)
+
+__all__ = ["GraphMLSource", "GraphMLWriter"]
+
+# Types of the form itself; ours and theirs.
+_TYPES: Final = {"boolean": "boolean", "long": "long", "double": "double", "string": "string"}
+_READ: Final = {"int": "long", "integer": "long", "float": "double", **_TYPES}
+_LABELS: Final = "label names"  # the type of the key for labels with a colon
+_UNNAMED: Final = "RELATED"  # the type of edges that have none
+_FORBIDDEN: Final = re.compile("[\\x00-\\x08\\x0b\\x0c\\x0e-\\x1f\\ufffe\\uffff]")
+_PIECE: Final = 1 << 20
+
+
+# --- Writing --------------------------------------------------------------------------------------
+
+
+class GraphMLWriter:
+    """Writes a graph as GraphML. The body waits in another file until the keys are known."""
+
+    def __init__(self, file: IO[str]) -> None:
+        self._file = file
+        self._body = tempfile.TemporaryFile("w+", encoding="utf-8")  # noqa: SIM115
+        self._keys: dict[tuple[str, str, str], str] = {}  # (element, name, type) -> id
+        self._edges = 0
+
+    def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> None:
+        names = quoteattr(_allowed("".join(f":{label}" for label in labels)))
+        data = self._data("node", properties)
+        if any(":" in label for label in labels):
+            text = list_text(list(labels), raw=False)[0]
+            data += self._datum(("node", "labels", _LABELS), text)
+        self._body.write(f'<node id="n{key}" labels={names}>{data}</node>\n')
+
+    def relationship(self, start: int, end: int, kind: str, properties: Mapping[str, Any]) -> None:
+        ends = f'source="n{start}" target="n{end}"'
+        data = self._data("edge", properties)
+        name = quoteattr(_allowed(kind))
+        self._body.write(f'<edge id="e{self._edges}" {ends} label={name}>{data}</edge>\n')
+        self._edges += 1
+
+    def finish(self) -> Sequence[str]:
+        """Write the key declarations, and then copy the nodes and edges after them."""
+        write = self._file.write
+        write('<?xml version="1.0" encoding="UTF-8"?>\n')
+        write('<graphml xmlns="http://graphml.graphdrawing.org/xmlns">\n')
+        for (element, name, kind), key in self._keys.items():
+            attributes = (
+                f'attr.name={quoteattr(_allowed(name))} attr.type="{_TYPES.get(kind, "string")}"'
+            )
+            description = "" if kind in _TYPES else f"<desc>{kind}</desc>"
+            write(f'<key id="{key}" for="{element}" {attributes}>{description}</key>\n')
+        write('<graph id="G" edgedefault="directed">\n')
+        self._body.seek(0)
+        while piece := self._body.read(_PIECE):
+            write(piece)
+        write("</graph>\n</graphml>\n")
+        self._body.close()
+        return []
+
+    def _data(self, element: str, properties: Mapping[str, Any]) -> str:
+        return "".join(
+            self._datum((element, name, type_of(value)), list_text(value, raw=False)[0])
+            for name, value in properties.items()
+        )
+
+    def _datum(self, key: tuple[str, str, str], text: str) -> str:
+        identity = self._keys.setdefault(key, f"d{len(self._keys)}")
+        # A carriage return would come back as a line feed.
+        safe = escape(_allowed(text), {"\r": "&#13;"})
+        return f'<data key="{identity}">{safe}</data>'
+
+
+def _allowed(text: str) -> str:
+    found = _FORBIDDEN.search(text)
+    if found:
+        raise FileProblem(
+            f"{text[:40]!r} has the character {found[0]!r}, which XML cannot hold: use jsonl or csv"
+        )
+    return text
+
+
+# --- Reading --------------------------------------------------------------------------------------
+
+
+@dataclass(slots=True)
+class _Key:
+    """A GraphML ``key``, which declares the name and type of ``data`` elements."""
+
+    name: str
+    type: str
+    element: str = "all"  # "node", "edge" or "all"
+    default: str | None = None  # for elements without such data
+
+
+@dataclass(slots=True)
+class _Element:
+    """A parsed ``node`` or ``edge`` element of GraphML."""
+
+    kind: str
+    line: int
+    attributes: dict[str, str]
+    data: list[tuple[str, str]] = field(default_factory=list)  # id of the key, text
+
+
+class _Parser:
+    """An incremental parser that yields the nodes and edges of a GraphML file."""
+
+    def __init__(self, file: str) -> None:
+        self._file = file
+        self.keys: dict[str, _Key] = {}
+        self.found: list[_Element] = []
+        self._element: _Element | None = None
+        self._key = ""
+        self._has_root = False
+        self._text: list[str] = []
+        self._parser = parser = expat.ParserCreate(namespace_separator="}")
+        parser.buffer_text = True
+        parser.StartElementHandler = self._start
+        parser.EndElementHandler = self._end
+        parser.CharacterDataHandler = self._text.append
+        parser.EntityDeclHandler = self._entity
+
+    def feed(self, data: bytes) -> list[_Element]:
+        """Parse the next bytes, and return the elements that end in them. Empty bytes end it."""
+        self.found = []
+        try:
+            self._parser.Parse(data, not data)
+        except expat.ExpatError as error:
+            raise FileProblem(f"{self._file}:{error.lineno}: this is not XML: {error}") from None
+        return self.found
+
+    def _entity(self, *_: object) -> None:
+        raise FileProblem(f"{self._file} declares entities, which GraphML does not need")
+
+    def _start(self, tag: str, attributes: dict[str, str]) -> None:
+        name = tag.rpartition("}")[2]
+        self._text.clear()
+        if name != "graphml" and not self._has_root:
+            raise FileProblem(f"{self._file} is XML, but not GraphML: it begins with <{name}>")
+        self._has_root = True
+        if name == "key":
+            kind = attributes.get("attr.type", "string")
+            listed = attributes.get("attr.list")
+            kind = f"{_READ.get(listed, listed)}[]" if listed else _READ.get(kind, kind)
+            self._key = attributes["id"]
+            self.keys[self._key] = _Key(attributes.get("attr.name", self._key), kind)
+            self.keys[self._key].element = attributes.get("for", "all")
+        elif name in ("node", "edge"):
+            if self._element is not None:  # a node with a graph in it, as yEd writes groups
+                self.found.append(self._element)
+            self._element = _Element(name, self._parser.CurrentLineNumber, attributes)
+        elif name == "data":
+            self._key = attributes.get("key", "")
+
+    def _end(self, tag: str) -> None:
+        name = tag.rpartition("}")[2]
+        if name == "data" and self._element is not None:
+            self._element.data.append((self._key, "".join(self._text)))
+        elif name == "desc" and self._element is None and self._key in self.keys:
+            text = "".join(self._text)
+            if text == _LABELS or is_type(text) or text == "[]":
+                self.keys[self._key].type = text
+        elif name == "default" and self._key in self.keys:
+            self.keys[self._key].default = "".join(self._text)
+        elif name in ("node", "edge") and self._element is not None:
+            self.found.append(self._element)
+            self._element = None
+
+
+class GraphMLSource:
+    """A GraphML file as a source of nodes and relationships."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        with open_bytes(path) as file:
+            pieces = iter(lambda: file.read(_PIECE), b"")
+            self.lines = 2 * sum(piece.count(b"\n") for piece in pieces)  # it is read twice
+
+    def nodes(self) -> Iterator[Batch]:
+        return batches_of(self._nodes())
+
+    def relationships(self) -> Iterator[Batch]:
+        return batches_of(self._relationships())
+
+    def _nodes(self) -> Iterator[NodeRow | Skipped]:
+        for origin, element, properties in self._elements("node"):
+            if isinstance(properties, str):
+                yield Skipped(origin, properties)
+                continue
+            labels = properties.pop(_LABELS, None)
+            key = element.attributes.get("id", "")
+            # Exports of Rayft and APOC number their nodes; other programs' ids are data.
+            if "labels" not in element.attributes and properties.setdefault("id", key) != key:
+                properties.setdefault("graphml_id", key)
+            if labels is None:
+                names = element.attributes.get("labels") or properties.pop("labels", "")
+                names = names or properties.pop("labelV", "")
+                labels = [name for name in str(names).split(":") if name]
+            yield NodeRow(key, labels, properties, origin)
+
+    def _relationships(self) -> Iterator[RelationshipRow | Skipped]:
+        for origin, element, properties in self._elements("edge"):
+            if isinstance(properties, str):
+                yield Skipped(origin, properties)
+                continue
+            attributes = element.attributes
+            kind = attributes.get("label") or properties.pop("labelE", "")
+            if not kind and "label" not in properties and type(properties.get("type")) is str:
+                kind = properties.pop("type")  # as Result.to_networkx names it
+            kind = kind or properties.pop("label", _UNNAMED)
+            start, end = attributes.get("source", ""), attributes.get("target", "")
+            yield RelationshipRow(start, end, str(kind), properties, origin)
+
+    def _elements(self, kind: str) -> Iterator[tuple[Origin, _Element, Any]]:
+        """Yield the file's nodes or edges, each with its properties or the error in them."""
+        parser = _Parser(str(self._path))
+        with open_bytes(self._path) as file:
+            while True:
+                piece = file.read(_PIECE)
+                for element in parser.feed(piece):
+                    if element.kind == kind:
+                        origin = Origin(str(self._path), element.line)
+                        yield origin, element, _properties(element, parser.keys)
+                if not piece:
+                    return
+
+
+def _properties(element: _Element, keys: Mapping[str, _Key]) -> dict[str, Any] | str:
+    found: dict[str, Any] = {}
+    defaults = {
+        identity: key.default
+        for identity, key in keys.items()
+        if key.default is not None and key.element in (element.kind, "all")
+    }
+    for identity, text in (defaults | dict(element.data)).items():
+        key = keys.get(identity) or _Key(identity, "string")
+        try:
+            if key.type == _LABELS:
+                found[_LABELS] = split_list(text, DEFAULT_READING.array_delimiter, escaped=True)
+            elif key.type.endswith(("[]", "}")):
+                texts = split_list(text, DEFAULT_READING.array_delimiter, escaped=True)
+                found[key.name] = parse_list(texts, key.type, DEFAULT_READING)
+            else:
+                found[key.name] = parse_scalar(text, key.type, DEFAULT_READING)
+        except (ValueError, KeyError) as error:
+            return f"property {key.name!r}: {error}"
+    return found

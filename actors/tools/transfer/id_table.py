@@ -1,0 +1,176 @@
+"""Maps the ids in an import's files to the ids of nodes in the graph.
+
+There may be any number of ids. So the table is a file that is mapped into memory, and the operating
+system decides how much of it stays there. It is a hash table with open addressing. A row has three
+numbers: 128 bits that stand for an id, and the number of its node among those that were accepted.
+The ids in the graph are kept as runs of consecutive ones, of which a batch of new nodes is one.
+
+The 128 bits of a short id are its own bytes. Those of a longer one are two names, which two ids
+never have in common. Hashes and places depend on secrets, so nobody can choose ids that meet.
+"""
+
+from __future__ import annotations
+
+import secrets
+import tempfile
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any, Final
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.actors.tools.transfer.entity_batches import Keys
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["NOWHERE", "IdTable"]
+
+# Instead of an id: there is no such node, or it was refused.
+NOWHERE: Final = -1
+_FIRST_SIZE: Final = 1 << 16
+_SHORT: Final = 15  # bytes; the last one says how many there are
+_MASKS: Final = np.array([(1 << 8 * size) - 1 for size in range(8)] + [-1], np.int64)
+_FACTORS: Final = np.array([secrets.randbits(64) | 1 for _ in range(2)], np.uint64)
+_FREE: Final = 0  # as in a new file; so numbers of nodes are kept one higher
+
+
+class IdTable:
+    """A hash table on disk from file ids to node ids. Leaving its ``with`` block deletes it."""
+
+    def __init__(self) -> None:
+        self._folder = tempfile.TemporaryDirectory(prefix="rayft-import-")
+        self._files = 0
+        self._rows = self._new_file(_FIRST_SIZE)
+        self._count = 0  # of keys
+        # Of each run of consecutive ids: number of the first node, and its id.
+        self._runs = np.empty((0, 2), np.int64)
+        self.known = 0  # nodes whose ids are known
+
+    def __enter__(self) -> IdTable:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        del self._rows
+        self._folder.cleanup()
+
+    def _new_file(self, size: int) -> npt.NDArray[np.int64]:
+        self._files += 1
+        path = Path(self._folder.name) / str(self._files)
+        return np.asarray(np.memmap(path, np.int64, "w+", shape=(size, 3)))
+
+    def add(self, keys: Keys, first: int) -> BoolArray:
+        """Enter the file ids of nodes, number the new ones from ``first``, and return which are
+        new.
+        """
+        names = _names(keys)
+        self._make_room(len(names))
+        places, fresh = self._enter(names)
+        self._rows[places[fresh], 2] = np.arange(first + 1, first + 1 + np.count_nonzero(fresh))
+        self._count += int(np.count_nonzero(fresh))
+        return fresh
+
+    def find(self, keys: Keys) -> IntArray:
+        """Look up the node id for each of a file's ids; ``NOWHERE`` for unknown ones."""
+        names = _names(keys)
+        mask = len(self._rows) - 1
+        places = _places(names, len(self._rows))
+        numbers = np.full(len(names), -1, np.int64)
+        left = np.arange(len(names))
+        while len(left):
+            held = self._rows.take(places, axis=0)
+            same = _equal(held, names)
+            numbers[left[same]] = held[same, 2] - 1
+            more = np.flatnonzero(~same & (held[:, 2] != _FREE))
+            left, names, places = left[more], names[more], (places[more] + 1) & mask
+        return self._ids(numbers)
+
+    def add_graph_ids(self, ids: IntArray) -> None:
+        """Record the graph's ids for the next nodes; ``NOWHERE`` for those that were refused."""
+        steps = np.diff(ids, prepend=NOWHERE - 2)
+        starts = np.flatnonzero((steps != 1) | (ids == 0))
+        runs = np.column_stack((starts + self.known, ids[starts]))
+        self._runs = np.concatenate((self._runs, runs))
+        self.known += len(ids)
+
+    def _ids(self, numbers: IntArray) -> IntArray:
+        if not len(self._runs):
+            return np.full(len(numbers), NOWHERE, np.int64)
+        starts, firsts = self._runs.T
+        runs = np.searchsorted(starts, numbers, "right") - 1
+        first = firsts[runs]
+        found: IntArray = np.where(
+            (numbers < 0) | (first == NOWHERE), NOWHERE, first + numbers - starts[runs]
+        )
+        return found
+
+    def _enter(self, names: npt.NDArray[np.int64]) -> tuple[IntArray, BoolArray]:
+        """Insert keys into the hash table, and return each one's row and whether it is new."""
+        rows, mask = self._rows, len(self._rows) - 1
+        places = _places(names, len(self._rows))
+        fresh = np.zeros(len(names), np.bool_)
+        left = np.arange(len(names))
+        while len(left):
+            free = left[rows[places[left], 2] == _FREE]
+            # Of several keys that want a row, the first one gets it: it is written last.
+            rows[places[free[::-1]], 2] = free[::-1] + 1
+            won = free[rows[places[free], 2] == free + 1]
+            rows[places[won], :2] = names[won]
+            fresh[won] = True
+            left = left[~_equal(rows.take(places[left], axis=0), names[left])]
+            places[left] = (places[left] + 1) & mask
+        return places, fresh
+
+    def _make_room(self, count: int) -> None:
+        """Grow the table so that a third of it stays free after ``count`` more ids."""
+        size = len(self._rows)
+        while 3 * (self._count + count) > 2 * size:
+            size *= 2
+        if size == len(self._rows):
+            return
+        old, self._rows = self._rows, self._new_file(size)
+        for start in range(0, len(old), _FIRST_SIZE):
+            some: Any = old[start : start + _FIRST_SIZE]
+            some = some[some[:, 2] != _FREE]
+            places, _ = self._enter(some[:, :2])
+            self._rows[places, 2] = some[:, 2]
+        Path(self._folder.name, str(self._files - 1)).unlink()
+
+
+def _equal(rows: npt.NDArray[np.int64], names: npt.NDArray[np.int64]) -> BoolArray:
+    same: BoolArray = (rows[:, 0] == names[:, 0]) & (rows[:, 1] == names[:, 1])
+    return same
+
+
+def _places(names: npt.NDArray[np.int64], size: int) -> IntArray:
+    """The first slot to probe for each id, in a table of ``size`` slots."""
+    mixed = (names.astype(np.uint64) * _FACTORS).sum(axis=1, dtype=np.uint64)
+    places: IntArray = (mixed >> np.uint64(65 - size.bit_length())).astype(np.int64)
+    return places
+
+
+def _in_utf8(texts: Sequence[str]) -> tuple[bytes, IntArray, IntArray]:
+    """All texts in UTF-8 with a zero behind each, and the start and the length of each."""
+    data = "\0".join(texts).encode("utf-8", "surrogatepass") + b"\0"
+    ends = np.flatnonzero(np.frombuffer(data, np.uint8) == 0)
+    if len(ends) != len(texts):  # some have zeros themselves
+        sizes = [len(text.encode("utf-8", "surrogatepass")) + 1 for text in texts]
+        ends = np.cumsum(sizes, dtype=np.int64) - 1
+    lengths = np.diff(ends, prepend=-1) - 1
+    return data, ends - lengths, lengths
+
+
+def _names(keys: Keys) -> npt.NDArray[np.int64]:
+    """The 128-bit fingerprint of each id, by which the table stores it."""
+    texts = keys.texts
+    data, starts, lengths = _in_utf8(texts)
+    # The eight bytes from each place on.
+    words = np.ndarray(len(data) + 9, "<i8", data + bytes(16), strides=(1,))
+    found = np.empty((len(texts), 2), np.int64)
+    for half in range(2):
+        own = np.clip(lengths - 8 * half, 0, 8)
+        found[:, half] = words.take(starts + 8 * half) & _MASKS[own]
+    found[:, 1] |= lengths << 56
+    for row in np.flatnonzero(lengths > _SHORT).tolist():
+        found[row] = hash(texts[row]), hash(f"{texts[row]}\0")
+    space: IntArray = np.array([hash((keys.space, half)) for half in range(2)], np.int64)
+    return found ^ space

@@ -1,0 +1,424 @@
+"""Imports the nodes and relationships of files into a running cluster, each exactly once.
+
+Rows go in batches, by columns, each one autocommit statement. It also creates a node
+``:RayftImport``, which says how many rows the batch had, and which ids its nodes have. A repeated
+run of the same import reads there how far it came. Rows are counted, not remembered: the files give
+the same rows in the same order each time. ``forget`` removes these records when everything is done.
+
+A batch has an idempotency key, made of its place. So it can be sent again when its outcome is not
+known, and when an earlier process has left it on its way: the database does it once.
+
+Where the database refuses a batch because of a row in it, such as one that breaks a constraint,
+halves of the batch are tried until the row is found, which is left out then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, field, replace
+from itertools import chain
+from typing import Any, Final, TypeVar
+from uuid import uuid4
+
+import numpy as np
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.entities import Skipped
+from rayft.actors.tools.transfer.entity_batches import KEY_SEPARATOR, Batch, Keys, Matching, Source
+from rayft.actors.tools.transfer.existing import SEVERAL, Existing, Matches
+from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
+from rayft.actors.tools.transfer.unfinished import forget
+from rayft.graph.cypher.procedures.bulk_procedures import CREATE_ROWS, MERGE_ROWS
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.distinct import without
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["SHOWN_MAX", "Importer", "Report", "check"]
+
+# Larger batches are halved: other clients wait while one is written.
+BATCH_BYTES: Final = 4 * 2**20
+SKIPPED_KEPT: Final = 1_000  # of which the lines are shown
+SHOWN_MAX: Final = 20  # of each kind of problem, in a report
+_NODES: Final = 1  # the phases, as the records name them
+_RELATIONSHIPS: Final = 2
+
+T = TypeVar("T")
+
+# Writes the rows of a batch, and its record. ``first`` is the first id of what the batch created:
+# of relationships only if the record says ``merged``.
+_WRITE: Final = """
+CALL {procedure}($rows) YIELD first
+CREATE (p:RayftImport) SET p = $record, p.first = first
+RETURN first
+"""
+_LEFT_OUT: Final = "CREATE (p:RayftImport) SET p = $record"
+_BEGIN: Final = """
+MERGE (p:RayftImport {import: $import, phase: 0})
+ON CREATE SET p.token = $token, p.files = $files
+RETURN p.token
+"""
+_RECORDS: Final = """
+MATCH (p:RayftImport {import: $import, phase: $phase}) RETURN properties(p) ORDER BY p.place
+"""
+_RECORD: Final = """
+MATCH (p:RayftImport {import: $import, phase: $phase, place: $place}) RETURN p.first
+"""
+# Errors that a row can cause. Others would meet every row.
+_OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
+
+
+@dataclass
+class Report:
+    """What became of the rows, in this run and in earlier ones of the same import."""
+
+    nodes: int = 0  # that were created
+    relationships: int = 0
+    existing: int = 0  # rows that found their node or relationship in the graph
+    replaced: int = 0  # relationships that were deleted because a foreign key has changed
+    resumed: int = 0  # rows that earlier runs had dealt with
+    statements: dict[str, int] = field(default_factory=dict)  # by script
+    skipped_count: int = 0
+    skipped_references: int = 0  # of those
+    skipped: list[Skipped] = field(default_factory=list)  # the first ones
+    left_out: dict[str, list[int]] = field(default_factory=dict)  # all their lines, by file
+
+    def skip(self, row: Skipped) -> None:
+        self.skipped_count += 1
+        self.skipped_references += row.is_reference
+        if not row.is_reference:
+            self.left_out.setdefault(row.origin.file, []).append(row.origin.line)
+        if len(self.skipped) < SKIPPED_KEPT:
+            self.skipped.append(row)
+
+    def summary(self) -> list[str]:
+        """The lines that say what was imported."""
+        lines = [
+            f"{name}: {count:,} statements" for name, count in self.statements.items() if count
+        ]
+        if lines and not (self.nodes or self.relationships or self.existing):
+            return lines
+        said = f"{self.nodes:,} nodes and {self.relationships:,} relationships"
+        if self.existing:
+            said += f" are new; {self.existing:,} were in the graph already"
+        if self.replaced:
+            said += f"; {self.replaced:,} relationships were deleted, as foreign keys have changed"
+        if self.resumed:
+            said += f"; {self.resumed:,} rows of them had been imported before"
+        return [*lines, said]
+
+    def problems(self) -> list[str]:
+        """The lines that count and list what was not imported."""
+        rows, references = self.skipped_count - self.skipped_references, self.skipped_references
+        lines = []
+        for count, is_reference, one, many in (
+            (rows, False, "row was left out", "rows were left out"),
+            (references, True, "reference does not fit", "references do not fit"),
+        ):
+            if count:
+                remark = "; the rows themselves are imported" if is_reference else ""
+                listed = [f"  {row}" for row in self.skipped if row.is_reference == is_reference]
+                lines += [f"{count:,} {one if count == 1 else many}{remark}:", *listed[:SHOWN_MAX]]
+                lines += ["  ..."] * (count > SHOWN_MAX)
+        return lines
+
+
+@dataclass(slots=True)
+class _Work:
+    """A batch of an import, with its matches in the graph and its rejected rows."""
+
+    batch: Batch
+    matches: Matches  # ``ids`` also takes those of the nodes that are created
+    lost: dict[int, str]  # rows that are left out, and why
+    ends_were_there: bool = False  # whether deleting the import's nodes would leave relationships
+    # The rows whose node gets the values of their foreign key.
+    keeping: IntArray = field(default_factory=lambda: np.arange(0))
+
+    def skipped(self) -> Iterator[Skipped]:
+        batch = self.batch
+        yield from batch.skipped
+        for row, reason in self.lost.items():
+            if batch.own_end is None:
+                yield Skipped(batch.origin(row), reason)
+            elif batch.ends[batch.own_end][row] >= 0:  # else its node was reported
+                yield Skipped(batch.origin(row), f"{reason}; the value stays a property", True)
+
+
+class Importer:
+    """Imports sources into a cluster, and resumes an earlier run of the same import.
+
+    ``name`` identifies the files and flags, and ``files`` describes them for people. ``progress``
+    is called with numbers of rows that were read.
+    """
+
+    def __init__(
+        self,
+        cluster: Database,
+        name: str,
+        files: str,
+        *,
+        skipped_max: int,
+        progress: Callable[[int], None] = lambda rows: None,
+        existing: Existing | None = None,
+    ) -> None:
+        self._cluster = cluster
+        self._name = name
+        self._files = files
+        self._skipped_max = skipped_max
+        self._progress = progress
+        self._existing = existing or Existing(cluster)
+        self._has_old_nodes = False  # whether rows have found nodes that were there
+        self.report = Report()
+
+    def run(self, sources: Sequence[Source]) -> Report:
+        """Import everything that was not imported yet.
+
+        Raises:
+            ImportStopped: too many rows had to be left out, or the cluster does not answer.
+        """
+        start = {"import": self._name, "token": uuid4().hex, "files": self._files}
+        ((self._token,),) = self._cluster.run(_BEGIN, start)
+        with IdTable() as table:
+            nodes = chain.from_iterable(source.nodes() for source in sources)
+            self._phase(_NODES, _distinct_nodes(nodes, table), table)
+            rows = chain.from_iterable(source.relationships() for source in sources)
+            self._phase(_RELATIONSHIPS, _with_ends(rows, table), table)
+        return self.report
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether this import, with its earlier runs, has dealt with no row so far."""
+        report = self.report
+        return not (report.nodes or report.relationships or report.existing or report.resumed)
+
+    def forget(self) -> None:
+        """Delete the import's progress records, so that the same command starts anew."""
+        forget(self._cluster, self._name)
+
+    def _skip(self, row: Skipped) -> None:
+        self.report.skip(row)
+        if self.report.skipped_count > self._skipped_max:
+            raise ImportStopped(
+                f"{row}. That is the {self.report.skipped_count}. row that cannot be imported, and "
+                "--bad-tolerance allows fewer"
+            )
+
+    def _phase(self, phase: int, batches: Iterator[Batch], table: IdTable) -> None:
+        """Send the rows of one phase, except those that an earlier run has recorded."""
+        found = self._cluster.run(_RECORDS, {"import": self._name, "phase": phase})
+        records = [record for (record,) in reversed(found)]
+        place = 0
+        for batch in _ahead(batches):
+            self._progress(len(batch) + len(batch.skipped))
+            work = _looked_up(batch, self._existing, self.report)
+            for row in work.skipped():
+                self._skip(row)
+            if batch.own_end is not None and batch.key_values:
+                work.keeping = self._rows_that_keep_keys(work, batch.ends[batch.own_end])
+            done = 0
+            while records and records[-1]["place"] < place + len(batch):
+                assert records[-1]["place"] == place + done, "batches are done one after another"
+                done += self._resume(records.pop(), work, done)
+            if done < len(batch):
+                self._send(phase, place, work, done, len(batch))
+            if phase == _NODES:
+                table.add_graph_ids(np.maximum(work.matches.ids, NOWHERE))
+            place += len(batch)
+
+    def _rows_that_keep_keys(self, work: _Work, nodes: IntArray) -> IntArray:
+        """The rows whose foreign key refers to nothing, or is a property of their node already."""
+        keeps = np.zeros(len(nodes), np.bool_)
+        keeps[list(work.lost)] = True
+        for name, values in work.batch.key_values.items():
+            if work.batch.matching is Matching.REMOVE:  # a key of several columns, filled in part
+                keeps |= ~values.null_mask()
+            if self._has_old_nodes:
+                keeps |= np.isin(nodes, self._existing.nodes_having(nodes, name))
+        return np.flatnonzero(keeps & (nodes >= 0))
+
+    def _resume(self, record: dict[str, Any], work: _Work, start: int) -> int:
+        """Apply an earlier run's record to the rows from ``start`` on, and return their number."""
+        count: int = record["count"]
+        if "reason" in record:
+            work.matches.ids[start] = NOWHERE
+            self._skip(Skipped(work.batch.origin(start), record["reason"]))
+        else:
+            self._count(record)
+            if record["made"] == count:  # otherwise the rows have found their nodes again
+                work.matches.ids[start : start + count] = record["first"] + np.arange(count)
+        self.report.resumed += count
+        return count
+
+    def _send(self, phase: int, place: int, work: _Work, start: int, stop: int) -> None:
+        """Write the rows ``start`` to ``stop`` of the batch that begins at row ``place`` of its
+        phase.
+        """
+        rows = np.arange(start, stop)
+        if work.batch.matching is Matching.REMOVE:
+            rows = rows[:0]
+        elif work.lost:
+            rows = without(rows, np.fromiter(work.lost, dtype=np.int64))
+        is_new = work.matches.ids[rows] == NOWHERE
+        new, old = rows[is_new], rows[~is_new]
+        stale = [
+            one for row, ids in work.matches.stale.items() if start <= row < stop for one in ids
+        ]
+        key = {"import": self._name, "phase": phase, "place": place + start}
+        name = f"{self._token}/{phase}/{place + start}+{stop - start}"
+        undone_by_id = phase == _RELATIONSHIPS and (work.ends_were_there or self._has_old_nodes)
+        keeping = work.keeping[(start <= work.keeping) & (work.keeping < stop)]
+        merged = bool(len(old) or len(keeping) or stale or undone_by_id)
+        record: dict[str, Any] = {**key, "count": stop - start, "made": len(new)}
+        record.update(found=len(old), replaced=len(stale), merged=merged)
+        try:
+            data = encode(_write_set(work, new, old, stale, keeping))
+            if len(data) > BATCH_BYTES and stop - start > 1:
+                self._send_halves(phase, place, work, start, stop)
+                return
+            statement = _WRITE.format(procedure=MERGE_ROWS if merged else CREATE_ROWS)
+            answer = self._cluster.run(statement, {"record": record, "rows": data}, name)
+        except (Neo4jError, GraphError) as error:  # the latter: a value that cannot be written
+            if isinstance(error, Neo4jError) and not (error.code or "").startswith(_OF_ROWS):
+                raise
+            if stop - start > 1:
+                self._send_halves(phase, place, work, start, stop)
+                return
+            reason = str(getattr(error, "message", None) or error).partition("\n")[0]
+            record = {**key, "count": 1, "reason": reason}
+            self._cluster.run(_LEFT_OUT, {"record": record}, f"{name}/left out")
+            work.matches.ids[start] = NOWHERE
+            self._skip(Skipped(work.batch.origin(start), reason))
+            return
+        if phase == _NODES:
+            ((first,),) = answer or self._cluster.run(_RECORD, key)  # no row: it was done before
+            work.matches.ids[new] = first + np.arange(len(new))
+        self._count(record)
+
+    def _send_halves(self, phase: int, place: int, work: _Work, start: int, stop: int) -> None:
+        middle = (start + stop) // 2
+        self._send(phase, place, work, start, middle)
+        self._send(phase, place, work, middle, stop)
+
+    def _count(self, record: dict[str, Any]) -> None:
+        if record["phase"] == _NODES:
+            self.report.nodes += record["made"]
+            self._has_old_nodes |= record["found"] > 0
+        else:
+            self.report.relationships += record["made"]
+        self.report.existing += record["found"]
+        self.report.replaced += record["replaced"]
+
+
+def check(sources: Sequence[Source], database: Database | None) -> Report:
+    """Report what an import would do, without writing or checking constraints."""
+    report = Report()
+    existing = Existing(database) if database else None
+
+    def counted(batch: Batch) -> tuple[IntArray, int]:
+        work = _looked_up(batch, existing, report)
+        for row in work.skipped():
+            report.skip(row)
+        old = int(np.count_nonzero(work.matches.ids >= 0))
+        report.existing += old
+        return work.matches.ids, len(batch) - len(work.lost) - old
+
+    with IdTable() as table:
+        for batch in _distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
+            ids, new = counted(batch)
+            report.nodes += new
+            # New nodes get ids that no node of a graph has.
+            table.add_graph_ids(np.where(ids < 0, 2**48 + table.known + np.arange(len(ids)), ids))
+        for batch in _with_ends(chain.from_iterable(s.relationships() for s in sources), table):
+            if batch.matching is not Matching.REMOVE:
+                report.relationships += counted(batch)[1]
+    return report
+
+
+def _distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+    """Yield batches of nodes without the rows whose id the import has seen before."""
+    number = 0
+    for batch in batches:
+        skipped = list(batch.skipped)
+        if batch.keys:
+            (keys,) = batch.keys
+            fresh = table.add(keys, number)
+            if batch.matching is not Matching.FIRST:
+                for row in np.flatnonzero(~fresh).tolist():
+                    reason = f"another node has the id {_shown(keys, row)}"
+                    skipped.append(Skipped(batch.origin(row), reason))
+            if not fresh.all():
+                batch = batch.take(fresh)
+        number += len(batch)
+        yield replace(batch, skipped=skipped)
+
+
+def _with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+    for batch in batches:
+        yield replace(batch, ends=[table.find(keys) for keys in batch.keys])
+
+
+def _looked_up(batch: Batch, existing: Existing | None, report: Report) -> _Work:
+    """Look up in the graph a batch's unknown end nodes, and then its rows."""
+    work = _Work(batch, Matches(np.full(len(batch), NOWHERE, np.int64)), {})
+    for end, (keys, ids) in enumerate(zip(batch.keys, batch.ends, strict=False)):
+        missing = np.flatnonzero(ids == NOWHERE)
+        if len(missing) and existing and keys.identity and keys.identity.label:
+            ids[missing] = existing.nodes_with(keys.take(missing.tolist()))
+            work.ends_were_there |= bool((ids[missing] >= 0).any())
+        if end == batch.own_end and batch.file in report.left_out:
+            # The foreign key of a row that was left out must not go to another node with its id.
+            ids[np.isin(batch.lines, report.left_out[batch.file])] = NOWHERE
+        for row in np.flatnonzero(ids < 0).tolist():
+            work.lost.setdefault(row, _not_found(keys, row, ids[row] == SEVERAL))
+    work.lost = {} if batch.matching is Matching.REMOVE else dict(sorted(work.lost.items()))
+    if existing and len(batch):
+        work.matches = existing.matches(batch)
+    for row in np.flatnonzero(work.matches.ids == SEVERAL).tolist():
+        work.lost[row] = _not_found(batch.keys[0], row, True)
+    work.batch = replace(batch, keys=())
+    return work
+
+
+def _write_set(
+    work: _Work, new: IntArray, old: IntArray, stale: Sequence[int], keeping: IntArray
+) -> WriteSet:
+    batch = work.batch
+    changes = (batch if len(new) == len(batch) else batch.take(new)).write_set()
+    if len(old) and batch.match_by is not None:
+        ids, rows = work.matches.ids[old], batch.take(old)
+        update = changes.set_relationship_property if batch.ends else changes.set_node_property
+        for name, values in rows.properties.items():
+            if name not in batch.match_by:
+                update(ids, name, values)
+        for kind, labels in enumerate(() if batch.ends else batch.names):
+            for label in labels[1:]:
+                changes.add_label(ids[rows.kinds == kind], label)
+    if len(keeping) and batch.own_end is not None:
+        for name, values in batch.key_values.items():
+            changes.set_node_property(
+                batch.ends[batch.own_end][keeping], name, values.take(keeping)
+            )
+    if stale:
+        changes.delete_relationships(stale)
+    return changes
+
+
+def _shown(keys: Keys, row: int) -> str:
+    return ", ".join(map(repr, keys.texts[row].split(KEY_SEPARATOR)))
+
+
+def _not_found(keys: Keys, row: int, several: bool) -> str:
+    where = f" in the id space {keys.space}" if keys.space else ""
+    return f"{'several nodes have' if several else 'no node has'} the id {_shown(keys, row)}{where}"
+
+
+def _ahead(items: Iterator[T]) -> Iterator[T]:
+    """Iterate over items, producing each in a thread while the one before is used."""
+    with ThreadPoolExecutor(1) as thread:
+        following = thread.submit(next, items, None)
+        while (item := following.result()) is not None:
+            following = thread.submit(next, items, None)
+            yield item

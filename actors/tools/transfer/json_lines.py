@@ -1,0 +1,159 @@
+"""Graphs as JSON Lines: a node or relationship on each line, as ``apoc.export.json`` writes them.
+
+JSON has no dates and the like. They are text, and ``types`` names the type of each such property.
+So programs that know nothing of it can read the file, and an import gets the same values.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import IO, Any, Final
+
+from rayft.actors.tools.transfer.entities import (
+    FileProblem,
+    NodeRow,
+    Origin,
+    RelationshipRow,
+    Skipped,
+)
+from rayft.actors.tools.transfer.entity_batches import Batch, batches_of
+from rayft.actors.tools.transfer.text_files import TextFile
+from rayft.actors.tools.transfer.typed_lists import member_texts
+from rayft.actors.tools.transfer.typed_text import (
+    DEFAULT_READING,
+    parse_list,
+    parse_scalar,
+    text_of,
+    type_of,
+)
+
+__all__ = ["JsonLinesSource", "JsonLinesWriter", "is_graph_record"]
+
+_NODE_MEMBERS: Final = {"type", "id", "labels", "properties", "types"}
+_NATIVE: Final = {"string", "long", "double", "boolean"}
+_NATIVE_LISTS: Final = {"[]", *(f"{name}[]" for name in _NATIVE)}
+
+
+class JsonLinesWriter:
+    """Writes a graph as JSON Lines, with one node or relationship on each line."""
+
+    def __init__(self, file: IO[str]) -> None:
+        self._file = file
+        self._relationships = 0
+
+    def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> None:
+        self._write({"type": "node", "id": str(key), "labels": list(labels)}, properties)
+
+    def relationship(self, start: int, end: int, kind: str, properties: Mapping[str, Any]) -> None:
+        record = {"type": "relationship", "id": str(self._relationships), "label": kind}
+        ends = {"start": {"id": str(start)}, "end": {"id": str(end)}}
+        self._relationships += 1
+        self._write({**record, **ends}, properties)
+
+    def finish(self) -> Sequence[str]:
+        return []
+
+    def _write(self, record: dict[str, Any], properties: Mapping[str, Any]) -> None:
+        values, types = {}, {}
+        for name, value in properties.items():
+            kind = type_of(value)
+            if _is_native(value, kind):
+                values[name] = value
+                continue
+            texts = member_texts(value)
+            values[name] = text_of(value) if texts is None else texts
+            types[name] = kind
+        record["properties"] = values
+        if types:
+            record["types"] = types
+        self._file.write(json.dumps(record, ensure_ascii=False) + "\n")
+
+
+def _is_native(value: Any, kind: str) -> bool:
+    if kind == "double":
+        return math.isfinite(value)
+    if kind == "double[]":
+        return all(map(math.isfinite, value))
+    return kind in _NATIVE or kind in _NATIVE_LISTS
+
+
+def is_graph_record(record: Mapping[str, Any]) -> bool:
+    """Whether a JSON object is a node or relationship as APOC exports them, not a table row."""
+    if record.get("type") == "relationship":
+        return isinstance(record.get("start"), dict)
+    return record.get("type") == "node" and record.keys() <= _NODE_MEMBERS
+
+
+class JsonLinesSource:
+    """A JSON Lines file of ``JsonLinesWriter`` or APOC, as a source of an import.
+
+    Raises:
+        FileProblem: the file cannot be read.
+    """
+
+    def __init__(self, file: TextFile) -> None:
+        self._file = file
+        self.lines = 2 * self._file.lines  # it is read twice
+
+    def nodes(self) -> Iterator[Batch]:
+        return batches_of(self._nodes())
+
+    def relationships(self) -> Iterator[Batch]:
+        return batches_of(self._relationships())
+
+    def _nodes(self) -> Iterator[NodeRow | Skipped]:
+        for origin, record in self._records():
+            if isinstance(record, str):
+                yield Skipped(origin, record)
+            elif record.get("type") == "node":
+                try:
+                    key = _key(record)
+                    yield NodeRow(key, record.get("labels") or [], _properties(record), origin)
+                except (KeyError, TypeError, ValueError) as error:
+                    yield Skipped(origin, f"this is no node: {error}")
+
+    def _relationships(self) -> Iterator[RelationshipRow | Skipped]:
+        for origin, record in self._records():
+            if isinstance(record, str) or record.get("type") == "node":
+                continue
+            try:
+                start, end = _key(record["start"]), _key(record["end"])
+                yield RelationshipRow(start, end, record["label"], _properties(record), origin)
+            except (KeyError, TypeError, ValueError) as error:
+                yield Skipped(origin, f"this is neither a node nor a relationship: {error}")
+
+    def _records(self) -> Iterator[tuple[Origin, Any]]:
+        name = str(self._file.path)
+        with self._file.open() as lines:
+            for number, line in enumerate(lines, 1):
+                if not line.strip():
+                    continue
+                origin = Origin(name, number)
+                try:
+                    record = json.loads(line)
+                except ValueError as error:
+                    if number == 1:
+                        raise FileProblem(
+                            f"{name} is not JSON Lines, which has an object on each line: {error}"
+                        ) from None
+                    yield origin, f"this line is not JSON: {error}"
+                    continue
+                is_object = isinstance(record, dict)
+                yield origin, record if is_object else "this line is no object of JSON"
+
+
+def _key(record: Mapping[str, Any]) -> str:
+    return str(record["id"])
+
+
+def _properties(record: Mapping[str, Any]) -> dict[str, Any]:
+    values = dict(record.get("properties") or {})
+    for name, kind in (record.get("types") or {}).items():
+        value = values[name]
+        if isinstance(value, list):
+            values[name] = parse_list(value, kind, DEFAULT_READING)
+        else:
+            values[name] = parse_scalar(value, kind, DEFAULT_READING)
+    return values

@@ -1,0 +1,81 @@
+"""Finds the nodes within a wide table: an id that repeats, and the columns that depend on it.
+
+A sheet of order lines repeats each customer's id and name. The name *depends* on the id if rows
+with the same id have the same name (a functional dependency). Such nodes are only offered, and
+``--extract`` takes the offer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.mapping import names
+from rayft.actors.tools.transfer.mapping.drafts import KEY_NAMES, Draft
+from rayft.actors.tools.transfer.mapping.model import Reference
+from rayft.actors.tools.transfer.mapping.options import Choice
+
+__all__ = ["extract_nodes"]
+
+_DISTINCT_SHARE_MAX: Final = 0.8  # an id that hardly repeats determines every column by chance
+_REPEATS_MIN: Final = 20  # with fewer, a column's name must say that it belongs to the id
+_IDS_MAX: Final = 12  # each is compared with all columns
+
+
+def extract_nodes(draft: Draft, chosen: dict[str, str], taken: Collection[str]) -> list[Choice]:
+    """Give a table of nodes a reference for each chosen column, and return offers for others.
+
+    ``chosen`` has the columns of ``--extract``, each with its label if the flag names one.
+    ``taken`` has the labels of the import's tables. Raises ``FileProblem`` for one of those.
+    """
+    profile, table = draft.profile, draft.profile.table
+    referring = {name for one in draft.references.values() for name in one.columns}
+    ids = [
+        name
+        for name in draft.id_columns
+        if name not in referring
+        and (names.is_id_like(name) or names.words(name) in KEY_NAMES)
+        and names.stem(name)
+        and 0 < profile.distinct_share(name) <= _DISTINCT_SHARE_MAX
+    ]
+    ids = list(dict.fromkeys([*chosen, *ids[:_IDS_MAX]]))
+    # A postal code may be an attribute of a customer, but an order's customer id is none of it.
+    own = {name for name in ids if name in chosen or names.is_pointer(name)}
+    free = [name for name in draft.plain_columns if name not in {*own, *referring, *draft.key}]
+    owners = {name: _owner(draft, name, ids, own) for name in free}
+    offers = []
+    for name in ids:
+        label = chosen.get(name) or names.label_of(names.stem(name) or names.words(name))
+        columns = tuple(column for column in free if owners[column] == name)
+        if name in chosen:
+            if label in taken:
+                raise FileProblem(
+                    f"--extract: a table's rows are nodes :{label} already. Name another label "
+                    f"with --extract {name}=LABEL, or refer to them with --reference"
+                )
+            key, kind = profile.columns[name].name, names.reference_type(name, names.words(label))
+            draft.references[name] = Reference(
+                (name,), label, (key,), type=kind, create=True, properties=columns
+            )
+        elif label not in taken and (columns or name in own):
+            count = len(profile.values(name))
+            meaning = f"make {count:,} nodes :{label} of {', '.join((name, *columns))}"
+            offers.append(Choice(meaning, (("extract", f"{table.name}.{name}"),)))
+    return offers
+
+
+def _owner(draft: Draft, column: str, ids: list[str], certain: set[str]) -> str:
+    """The id that a column depends on; empty for none.
+
+    A customer's city also depends on the order, so the id with the fewest values goes first.
+    """
+    profile, ranked = draft.profile, []
+    for name in ids:
+        stem, share = names.stem(name), profile.distinct_share(name)
+        is_named = bool(stem) and names.words(column)[: len(stem)] == stem
+        is_proven = (1 - share) * profile.table.row_count >= _REPEATS_MIN
+        is_likely = name != column and (is_named or is_proven) and profile.determines(name, column)
+        if is_likely and (is_named or len(profile.values(column)) > 1):
+            ranked.append((not is_named, name not in certain, share, name))
+    return min(ranked)[-1] if ranked else ""

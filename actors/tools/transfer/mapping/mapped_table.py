@@ -1,0 +1,326 @@
+"""A table with its mapping as a source of nodes and relationships."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.entities import Origin, Skipped
+from rayft.actors.tools.transfer.entity_batches import (
+    KEY_SEPARATOR,
+    Batch,
+    Identity,
+    Keys,
+    Matching,
+    id_text,
+)
+from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping, key_space
+from rayft.actors.tools.transfer.tables.csv_blocks import Block, joined, take_records
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
+from rayft.actors.tools.transfer.tables.spreadsheets import unguarded
+from rayft.actors.tools.transfer.tables.table import Table
+from rayft.actors.tools.transfer.typed_text import split_list
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["MappedTable", "ends_in_footer"]
+
+_SHOWN_CHARS: Final = 240
+_TOTAL: Final = re.compile(r"(grand )?totals?:?|sum:?|summe:?|gesamt(summe)?:?", re.IGNORECASE)
+
+
+class MappedTable:
+    """A table with its mapping, as a ``Source`` of an import.
+
+    With ``append``, rows without a key are not matched with equal ones in the graph.
+
+    Raises:
+        FileProblem: the mapping does not fit the table.
+    """
+
+    def __init__(self, table: Table, mapping: TableMapping, *, append: bool = False) -> None:
+        mapping.validate(table.origin, table.header)
+        self.table = table
+        self.mapping = mapping
+        self._own_columns = mapping.own_columns(table.header)
+        # The ids of an export mean nothing in another graph, and like nodes there are others.
+        self.is_export = (
+            mapping.space is not None and not mapping.key_properties and not mapping.ends
+        )
+        self._matching = Matching.UPDATE
+        if (append and not mapping.key) or self.is_export:
+            self._matching = Matching.NEVER
+
+    def nodes(self) -> Iterator[Batch]:
+        mapping = self.mapping
+        if mapping.ends:
+            return
+        for rows in self._rows():
+            keys = [self._own_keys(rows)] if mapping.key or mapping.references else []
+            names, kinds = rows.names(mapping.label_columns, mapping.labels, are_labels=True)
+            batch = rows.batch(names, kinds, keys, rows.properties(self._own_columns))
+            yield replace(batch, matching=self._matching, match_by=mapping.key_properties or None)
+
+    def implied_nodes(
+        self, seen: dict[tuple[str, str], int], with_properties: bool
+    ) -> Iterator[Batch]:
+        """The nodes that references with, or without, properties create if they do not exist.
+
+        ``seen`` keeps a hash of the properties of each, so that a row with others is reported.
+        """
+        for reference in (*self.mapping.ends, *self.mapping.references):
+            if not reference.create or bool(reference.properties) != with_properties:
+                continue
+            for rows in self._rows(reference.columns):
+                values = dict(zip(reference.key, map(rows.vector, reference.columns), strict=True))
+                keys = rows.keys_of(reference, "")
+                values |= rows.properties(reference.properties)
+                batch = rows.batch(*rows.names((), [reference.label]), [keys], values)
+                skipped = rows.misfits(reference, keys, seen) if reference.properties else []
+                yield replace(
+                    batch, skipped=skipped, matching=Matching.FIRST, match_by=reference.key
+                )
+
+    def relationships(self) -> Iterator[Batch]:
+        if self.mapping.ends:
+            yield from map(self._relationships, self._rows())
+        for reference in self.mapping.references:
+            for rows in self._rows(reference.columns):
+                yield self._foreign_keys(rows, reference)
+                if self.mapping.key and rows.others:
+                    yield self._empty_foreign_keys(rows.others, reference)
+
+    def _relationships(self, rows: _Rows) -> Batch:
+        mapping = self.mapping
+        start, end = mapping.ends
+        keys = [
+            rows.keys_of(start, "the relationship has no start"),
+            rows.keys_of(end, "the relationship has no end"),
+        ]
+        columns = [mapping.type_column] if mapping.type_column else []
+        types, kinds = rows.names(columns, [mapping.type] if mapping.type else [])
+        for number, found in enumerate(types):
+            if not found:
+                for row in np.flatnonzero(kinds == number).tolist():
+                    rows.refuse(row, "the relationship has no type")
+        own = [name for name in mapping.key if name not in (*start.columns, *end.columns)]
+        match_by = tuple(mapping.column(name).name for name in own) if mapping.key else None
+        batch = rows.batch(types, kinds, keys, rows.properties(self._own_columns))
+        return replace(batch, matching=self._matching, match_by=match_by)
+
+    def _foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
+        own = self._own_keys(rows)
+        reported = {row.origin for row in rows.refused()}  # with their nodes
+        batch = self._with_key_values(rows, reference, [own, rows.keys_of(reference, "")])
+        skipped = [
+            replace(r, is_reference=True) for r in rows.refused() if r.origin not in reported
+        ]
+        return replace(batch, skipped=skipped, matching=Matching.UPDATE)
+
+    def _empty_foreign_keys(self, rows: _Rows, reference: Reference) -> Batch:
+        batch = self._with_key_values(rows, reference, [self._own_keys(rows)] * 2)
+        return replace(batch, skipped=(), matching=Matching.REMOVE)
+
+    def _with_key_values(self, rows: _Rows, reference: Reference, keys: list[Keys]) -> Batch:
+        """The batch of a foreign key. ``keys`` are those of the rows' nodes and of the others."""
+        mapping, own_end = self.mapping, int(reference.reverse)
+        taken = {mapping.column(name).name for name in self._own_columns}
+        values = {
+            f"{name} of {reference.label}" if name in taken else name: rows.vector(name)
+            for name in reference.columns
+            if not mapping.column(name).name
+        }
+        batch = rows.batch(
+            *rows.names((), [reference.type]), keys[::-1] if own_end else keys, values
+        )
+        single = (own_end, reference.label) if mapping.key else None
+        batch = replace(batch, properties={}, key_values=batch.properties)
+        return replace(batch, match_by=(), single=single, own_end=own_end)
+
+    def _own_keys(self, rows: _Rows) -> Keys:
+        mapping = self.mapping
+        if not mapping.key:  # the place of a row is its id
+            return Keys(f"the rows of {self.table.origin}", rows.places())
+        label, properties = "".join(mapping.labels[:1]), mapping.key_properties
+        space = key_space(mapping.space, label, properties or mapping.key)
+        return rows.keys(mapping.key, space, label, properties, "the row has no id")
+
+    def _rows(self, filled: Sequence[str] = ()) -> Iterator[_Rows]:
+        """Yield the table's rows in blocks, only those with values in the columns ``filled``."""
+        for block in self.table.blocks():
+            if self.mapping.skip_footer and ends_in_footer(block):
+                block = take_records(block, [True] * (len(block.lines) - 1) + [False])
+            rows = _Rows(self.table, self.mapping, block)
+            columns = [rows.cells(name) for name in filled if rows.text(name) is None]
+            if any(None in cells for cells in columns):
+                empty = [None in cells for cells in zip(*columns, strict=True)]
+                rows = _Rows(self.table, self.mapping, take_records(block, [not e for e in empty]))
+                rows.others = _Rows(self.table, self.mapping, take_records(block, empty))
+            yield rows
+
+
+def ends_in_footer(block: Block) -> bool:
+    """Whether a block's last row is a footer: totals, or a remark below a column of numbers."""
+    if len(block.lines) < 2:
+        return False
+    cells = [str(column[-1]).strip() for column in block.columns if column[-1] is not None]
+    words = [cell for cell in cells if any(map(str.isalpha, cell))]
+    if len(cells) > 1:
+        return words == cells[:1] and bool(_TOTAL.fullmatch(cells[0]))
+    *above, last = map(str, block.columns[0])
+    is_remark = cells == [last] and not re.fullmatch(r"[\w-]+", last)
+    return is_remark and len(block.columns) > 1 and all(map(str.isdigit, above))
+
+
+class _Rows:
+    """Converts a block of a table to a batch, and sets aside rows that cannot be imported."""
+
+    def __init__(self, table: Table, mapping: TableMapping, block: Block) -> None:
+        self._file = block.file or table.origin
+        self._mapping = mapping
+        self._is_text = table.is_text  # blanks around an id are padding in text, and else data
+        self._block = block
+        self._raw = dict(zip(table.header, block.columns, strict=True))
+        self._cells: dict[str, Sequence[Any]] = {}
+        self._texts: dict[str, str | None] = {}
+        self._vectors: dict[str, Vector] = {}
+        self._wrong: dict[int, str] = {}
+        self.others: _Rows | None = None  # the rows of the same block that were not asked for
+
+    def refuse(self, row: int, reason: str) -> None:
+        """Leave a row out of the import. Only the first reason given for it is kept."""
+        self._wrong.setdefault(row, reason)
+
+    def refused(self) -> list[Skipped]:
+        lines, wrong = self._block.lines, sorted(self._wrong.items())
+        return [Skipped(Origin(self._file, lines.item(row)), reason) for row, reason in wrong]
+
+    def misfits(
+        self, reference: Reference, keys: Keys, seen: dict[tuple[str, str], int]
+    ) -> list[Skipped]:
+        """The rows whose values for a reference's node are lost: it has others, or has no id."""
+        named = ", ".join(reference.properties)
+        for row, cells in enumerate(zip(*map(self.cells, reference.properties), strict=True)):
+            key, hashed = keys.texts[row], hash(repr(cells))
+            if row not in self._wrong and seen.setdefault((keys.space, key), hashed) != hashed:
+                self.refuse(row, f"an earlier row has other values of {named} for the id {key!r}")
+        found = self.refused()
+        if others := self.others:
+            for row, cells in enumerate(zip(*map(others.cells, reference.properties), strict=True)):
+                if any(cell is not None for cell in cells):
+                    others.refuse(row, f"the values of {named} have no id, and are left out")
+            found += others.refused()
+        return [replace(row, is_reference=True) for row in found]
+
+    def cells(self, name: str) -> Sequence[Any]:
+        if name not in self._cells:
+            self._cells[name] = self._mapping.column(name).cleaned(self._raw[name])
+        return self._cells[name]
+
+    def text(self, name: str) -> str | None:
+        """The cells of a column end to end; ``None`` unless all of them are text."""
+        if name not in self._texts:
+            self._texts[name] = joined(self.cells(name))
+        return self._texts[name]
+
+    def vector(self, name: str) -> Vector:
+        if name not in self._vectors:
+            column = self._mapping.column(name)
+            self._vectors[name], wrong = column.vector(self.cells(name))
+            for row, reason in wrong.items():
+                short = reason if len(reason) < _SHOWN_CHARS else f"{reason[:_SHOWN_CHARS]}..."
+                self.refuse(row, f"column {column.name or name!r}: {short}")
+        return self._vectors[name]
+
+    def properties(self, columns: Sequence[str]) -> dict[str, Vector]:
+        names = ((self._mapping.column(name).name, name) for name in columns)
+        return {stored: self.vector(name) for stored, name in names if stored}
+
+    def places(self) -> list[str]:
+        return [f"{self._file}:{line}" for line in self._block.lines.tolist()]
+
+    def keys_of(self, reference: Reference, missing: str) -> Keys:
+        space = key_space(reference.space, reference.label, reference.key)
+        return self.keys(reference.columns, space, reference.label, reference.key, missing)
+
+    def keys(
+        self, names: Sequence[str], space: str, label: str, key: tuple[str, ...], missing: str
+    ) -> Keys:
+        """Read the rows' ids from columns.
+
+        Rows without one are refused with the reason ``missing``.
+        """
+        texts = [self._id_texts(name) for name in names]
+        found = texts[0] if len(texts) == 1 else list(map(_joined_key, zip(*texts, strict=True)))
+        if found is not self.cells(names[0]) and joined(found) is None:
+            for row, text in enumerate(found):
+                if text is None:
+                    self.refuse(row, missing)
+        types = tuple(self._mapping.column(name).type for name in names)
+        return Keys(space, found, Identity(label, key, types) if key else None)
+
+    def _id_texts(self, name: str) -> Sequence[Any]:
+        cells = self.cells(name)
+        text, kind = self.text(name), self._mapping.column(name).type
+        is_plain = text is not None and kind in ("string", NATIVE)
+        if is_plain and (not self._is_text or (text and text.split(None, 1) == [text])):
+            return cells
+        values = cells if kind == "string" and text is not None else self.vector(name).to_list()
+        if set(map(type, values)) == {int}:
+            return list(map(str, values))
+        texts = [None if value is None else id_text(value) for value in values]
+        return [text and text.strip() for text in texts] if self._is_text else texts
+
+    def names(
+        self, columns: Sequence[str], given: Sequence[str], *, are_labels: bool = False
+    ) -> tuple[list[list[str]], IntArray]:
+        """The distinct sets of labels, or types, of the rows, and each row's index among them."""
+        count = len(self._block.lines)
+        if not columns:
+            return [list(given)], np.zeros(count, np.int64)
+        rows: Iterable[Any] = zip(*(map(_hashable, self.cells(n)) for n in columns), strict=True)
+        numbers: dict[tuple[Any, ...], int] = {}
+        places = (numbers.setdefault(row, len(numbers)) for row in rows)
+        kinds = np.fromiter(places, np.int64, count)
+        found = []
+        for cells in numbers:
+            names = [*given] if are_labels else []
+            for name, cell in zip(columns, cells, strict=True):
+                names += _names(self._mapping.column(name), cell, are_labels)
+            found.append(list(dict.fromkeys(names or given)))
+        return found, kinds
+
+    def batch(
+        self,
+        names: list[list[str]],
+        kinds: IntArray,
+        keys: Sequence[Keys],
+        properties: dict[str, Vector],
+    ) -> Batch:
+        """Build the batch of all rows that were not refused."""
+        lines = self._block.lines
+        skipped = [Skipped(Origin(self._file, line), why) for line, why in self._block.broken]
+        skipped += self.refused()
+        batch = Batch(self._file, lines, names, kinds, properties, keys, skipped=skipped)
+        return batch.without(self._wrong) if self._wrong else batch
+
+
+def _joined_key(parts: Sequence[str | None]) -> str | None:
+    return None if None in parts else KEY_SEPARATOR.join(map(str, parts))
+
+
+def _hashable(cell: Any) -> Any:
+    return tuple(cell) if isinstance(cell, list) else cell
+
+
+def _names(column: Column, cell: Any, several: bool) -> list[str]:
+    if cell is None:
+        return []
+    if not isinstance(cell, tuple):
+        cell = unguarded(str(cell)) if column.escaped else str(cell)
+        delimiter = column.reading.array_delimiter
+        cell = split_list(cell, delimiter, column.escaped) if several else [cell]
+    return [name for name in (cell if column.exact else map(str.strip, cell)) if name]

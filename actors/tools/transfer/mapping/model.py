@@ -1,0 +1,117 @@
+"""The mapping of a table: which nodes or relationships its rows become.
+
+Flags, the headers of ``neo4j-admin``, the proposal and a mapping file all produce a
+``TableMapping``, and nothing else decides what is imported. Columns are named as the table's header
+names them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
+
+__all__ = ["Reference", "TableMapping", "key_space"]
+
+
+@dataclass(frozen=True, slots=True)
+class Reference:
+    """Columns whose values identify a node: a foreign key, or an end of a relationship.
+
+    The node is looked for among those of the same import, and then in the graph.
+    """
+
+    columns: tuple[str, ...]
+    label: str = ""  # of the nodes; without one, only the id space finds them
+    key: tuple[str, ...] = ()  # their properties, one for each column
+    space: str | None = None  # the id space, if the nodes' table has one
+    type: str = ""  # of the relationship that a foreign key becomes
+    reverse: bool = False  # whether that relationship points at the row's own node
+    create: bool = False  # whether a node that does not exist is created
+    properties: tuple[str, ...] = ()  # columns that go to such a node, not to the row's own
+
+
+@dataclass(frozen=True, slots=True)
+class TableMapping:
+    """How a table's rows are imported: as relationships if it has ends, otherwise as nodes."""
+
+    labels: tuple[str, ...] = ()
+    type: str = ""
+    # The columns by which a row finds its node or relationship again. Rows without a key find
+    # what has the same properties.
+    key: tuple[str, ...] = ()
+    unique: bool = True  # whether the key of nodes gets a uniqueness constraint
+    space: str | None = None  # an id space as in neo4j-admin, which several labels may share
+    start: Reference | None = None
+    end: Reference | None = None
+    references: tuple[Reference, ...] = ()  # foreign keys of nodes
+    label_columns: tuple[str, ...] = ()
+    type_column: str = ""
+    skip_footer: bool = False  # whether a last row with totals or a remark is left out
+    # A column that is not listed is a property with its own name and values, unless it is an end
+    # or holds labels or types. A ``Column`` without a name is no property.
+    columns: Mapping[str, Column] = field(default_factory=dict)
+
+    @property
+    def ends(self) -> tuple[Reference, ...]:
+        """The references to the start and end node; empty if the table holds nodes."""
+        return (self.start, self.end) if self.start and self.end else ()
+
+    @property
+    def key_properties(self) -> tuple[str, ...]:
+        """The properties that hold the key; nothing if a part of the key is not stored."""
+        names = tuple(self.column(name).name for name in self.key)
+        return names if all(names) else ()
+
+    def own_columns(self, header: Sequence[str]) -> list[str]:
+        """The columns that become properties of the rows' own nodes or relationships."""
+        moved = {name for one in (*self.ends, *self.references) for name in one.properties}
+        return [name for name in header if self.column(name).name and name not in moved]
+
+    def column(self, name: str) -> Column:
+        """The ``Column`` that says how the column with the header ``name`` is imported."""
+        if name in self.columns:
+            return self.columns[name]
+        ends = [column for end in self.ends for column in end.columns]
+        is_property = name not in (*ends, *self.label_columns, self.type_column)
+        return Column(name if is_property else "", type=NATIVE)
+
+    def validate(self, table: str, header: Sequence[str]) -> None:
+        """Raise ``FileProblem`` unless the mapping is complete and fits a table's header."""
+        references = (*self.ends, *self.references)
+        named = [*self.key, *self.label_columns, *self.columns, *filter(None, [self.type_column])]
+        named += [name for one in references for name in one.properties]
+        for name in (*named, *(column for one in references for column in one.columns)):
+            if name not in header:
+                raise FileProblem(
+                    f"{table} has no column {name!r}; its columns are {', '.join(header)}"
+                )
+        properties = [self.column(name).name for name in self.own_columns(header)]
+        twice = [name for name in properties if properties.count(name) > 1]
+        problems = {
+            f"several columns become the property {''.join(twice[:1])!r}": bool(twice),
+            "relationships need both a start and an end": not self.ends
+            and bool(self.start or self.end or self.type or self.type_column),
+            "relationships need a type": bool(self.ends) and not (self.type or self.type_column),
+            "relationships have no labels and no references": bool(self.ends)
+            and bool(self.labels or self.label_columns or self.references),
+            "a reference with properties needs create": any(
+                one.properties and not one.create for one in references
+            ),
+            "each reference needs a type": not all(one.type for one in self.references),
+            "a reference needs a label, and as many key properties as columns": any(
+                (one.space is None or one.label or one.create)
+                and (not one.label or len(one.key) != len(one.columns))
+                for one in references
+            ),
+        }
+        for problem, found in problems.items():
+            if found:
+                raise FileProblem(f"{table}: {problem}")
+
+
+def key_space(space: str | None, label: str, key: Sequence[str]) -> str:
+    """The name of an id space. Unless one is given, each label and key has its own."""
+    return f"{label}({', '.join(key)})" if space is None else space

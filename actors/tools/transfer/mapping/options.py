@@ -1,0 +1,115 @@
+"""The import's flags about tables, and the questions that the user answers with flags."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import Any, Final
+
+from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
+from rayft.actors.tools.transfer.tables.table import Table
+from rayft.actors.tools.transfer.typed_text import Reading
+
+__all__ = ["NODES", "RELATIONSHIPS", "Choice", "NamedTable", "Options", "Question", "column_in"]
+
+NODES: Final = "nodes"
+RELATIONSHIPS: Final = "relationships"
+
+
+@dataclass(frozen=True, slots=True)
+class NamedTable:
+    """A table with what ``--nodes`` or ``--relationships`` says of it, if either names it."""
+
+    table: Table
+    kind: str = ""
+    names: tuple[str, ...] = ()  # labels, or a type
+
+
+@dataclass(frozen=True, slots=True)
+class Choice:
+    """An answer to a question: its meaning, and the flags that give it."""
+
+    meaning: str
+    flags: tuple[tuple[str, str], ...]
+
+    def __str__(self) -> str:
+        return " ".join(f"--{flag} {shlex.quote(value)}" for flag, value in self.flags)
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """A question to the user about something that the tables leave undecided."""
+
+    text: str
+    choices: tuple[Choice, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The flags that shape a mapping. A ``COLUMN`` may be written ``TABLE.COLUMN``."""
+
+    delimiter: str = ""  # empty: it is found out
+    encoding: str = ""
+    dialect: str = ""  # of ``tables/csv_dialects.py``
+    array_delimiter: str = ";"
+    decimal: str = ""
+    dates: str = ""
+    null: tuple[str, ...] = ()  # marks of missing values; without any, they are found out
+    id: tuple[str, ...] = ()  # COLUMN, or several with commas
+    start: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL[.PROPERTY]
+    end: tuple[str, ...] = ()
+    column: tuple[str, ...] = ()  # COLUMN=HEADER
+    reference: tuple[str, ...] = ()  # COLUMN=LABEL[.PROPERTY] or COLUMN=none
+    kind: tuple[str, ...] = ()  # TABLE=nodes, TABLE=relationships or TABLE=skip
+    table: tuple[str, ...] = ()  # the sheets or tables to take from a file that has several
+    create_nodes: bool = False
+    extract: tuple[str, ...] = ()  # COLUMN or COLUMN=LABEL
+
+    @property
+    def reading(self) -> Reading:
+        return Reading(self.array_delimiter, self.dates, self.decimal, nulls=frozenset(self.null))
+
+    def checked(self) -> Options:
+        """Return these options with a tab for its names. Raises ``ValueError`` for a wrong one."""
+        for name, form in (("column", "NAME=HEADER"), ("reference", "COLUMN=LABEL")):
+            for text in getattr(self, name):
+                if "=" not in text:
+                    raise ValueError(f"--{name} takes {form}, not {text!r}")
+        choices = {"dialect": DIALECTS, "decimal": ",.", "dates": ("dmy", "mdy")}
+        for name, allowed in choices.items():
+            if getattr(self, name) not in ("", *allowed):
+                raise ValueError(f"--{name} takes {' or '.join(allowed)}")
+        marks: dict[str, Any] = {}
+        for name in ("delimiter", "array_delimiter"):
+            marks[name] = "\t" if getattr(self, name) in ("\\t", "TAB") else getattr(self, name)
+            if len(marks[name]) > 1:
+                raise ValueError(f"--{name.replace('_', '-')} takes one character")
+        return replace(self, **marks)
+
+    def kind_of(self, table: Table) -> str:
+        """The kind that ``--kind`` gives a table; empty if the flag does not name it."""
+        pairs = (text.rpartition("=") for text in reversed(self.kind))
+        return next((kind for name, _, kind in pairs if name.lower() == table.name.lower()), "")
+
+    def answered(self, choice: Choice) -> Options:
+        """Return a copy of these options with the flags of a choice added."""
+        options = self
+        for flag, value in choice.flags:
+            name = {"from": "start", "to": "end"}.get(flag, flag)
+            old = getattr(options, name)
+            options = replace(options, **{name: (*old, value) if isinstance(old, tuple) else value})  # type: ignore[arg-type]
+        return options
+
+
+def column_in(table: Table, text: str) -> str:
+    """The column of this table that ``COLUMN`` or ``TABLE.COLUMN`` names, or nothing."""
+    names: Sequence[str] = [text]
+    if text.lower().startswith(f"{table.name.lower()}."):
+        names = [text[len(table.name) + 1 :], text]
+    for name in names:
+        found = [header for header in table.header if header.lower() == name.lower()]
+        found = found or [h for h in table.header if h.partition(":")[0].lower() == name.lower()]
+        if found and name:
+            return name if name in found else found[0]
+    return ""

@@ -1,0 +1,299 @@
+"""Profiles a table in one pass: its columns' types, and hashes of their values.
+
+The hashes tell which columns are unique, and whose values occur in which other column. A file with
+the headers of ``neo4j-admin`` has said all that, and is not read for it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Container, Iterator, Sequence
+from dataclasses import replace
+from functools import cached_property
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.entity_batches import id_text
+from rayft.actors.tools.transfer.mapping.mapped_table import ends_in_footer
+from rayft.actors.tools.transfer.mapping.options import NODES, NamedTable, Options, column_in
+from rayft.actors.tools.transfer.tables.csv_blocks import Block, joined, take_records
+from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column, parse_header
+from rayft.actors.tools.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Profile"]
+
+# Eight bytes are kept of each cell. Of a larger table, the first rows stand for all.
+HASHED_CELLS_MAX: Final = 20_000_000
+SAMPLE_VALUES: Final = 200
+_SAMPLE_ROWS: Final = 1_000
+_VALUE_FORMS: Final = tuple(map(re.compile, (r"-?[\d.]+", r"\d{4}-\d\d-\d\d.*", r"\S+@\S+\.\w+")))
+_NUMBER_NAME: Final = re.compile(r"0|(19|20)\d\d")  # of a Series of pandas, or a year
+# Without the names that columns of such codes often have.
+_CODE: Final = re.compile(r"(?!(ID|ISO|ICAO|SKU|CODE|CC|CCY|CUR|ST|SRC|DST)$)[A-Z][A-Z\d-]{1,11}")
+_MISSING: Final = hash(None)
+
+
+class Profile:
+    """A table's columns by their headers, with roles from headers and flags, and with types."""
+
+    def __init__(self, named: NamedTable, options: Options) -> None:
+        self.table = table = named.table
+        self.notes: list[str] = []
+        self.open: dict[str, Guessed] = {}  # columns that can be read in two ways
+        self.unstorable: dict[str, str] = {}  # columns that no property can hold, and why
+        self.dated: set[str] = set()  # columns of dates or moments
+        self.has_footer = False
+        self.unnamed = [n for n, c in zip(table.header, table.raw_header, strict=True) if not c]
+        self.samples: dict[str, list[str]] = {name: [] for name in table.header}
+        self.is_whole = True  # whether the hashes are those of all rows
+        self._pieces: dict[str, list[IntArray]] = {name: [] for name in table.header}
+        self._shares: dict[tuple[str, ...], float] = {}
+        self._is_read = False
+        self._options = options
+        header = _header(named, options)
+        self.is_neo4j = any(column.role not in ("", "IGNORE") for column in header) or (
+            named.kind == NODES and table.is_text and any(column.declared for column in header)
+        )
+        self.columns = dict(zip(table.header, header, strict=True))
+        for text in options.column:
+            name, _, new = text.partition("=")
+            if found := column_in(table, name):
+                (self.columns[found],) = parse_header([new], table.origin, options.reading)
+        for name, column in self.columns.items():
+            kind = column.type if column.declared or table.is_text else NATIVE
+            trimmed = table.is_text and not self.is_neo4j
+            self.columns[name] = replace(column, type=kind, trimmed=trimmed)
+        if not self.is_neo4j:
+            self._refuse_missing_header()
+            self._read()
+        self.notes[:0] = table.notes  # reading may have added some
+        self.dated |= {name for name, column in self.columns.items() if "date" in column.type}
+
+    @cached_property
+    def row_numbers(self) -> list[str]:
+        """The columns in which pandas or R has numbered the rows. They fit every key by chance."""
+        found = []
+        for name in () if self.is_neo4j else self.table.header[:3]:
+            column, samples = self.columns[name], self.samples[name]
+            is_unnamed = name == column.name == "column 1" or column.name.startswith("Unnamed: ")
+            is_index = column.name in ("index", "level_0") and self.counts_from_zero(name)
+            if is_index or (is_unnamed and samples and all(map(str.isdigit, samples))):
+                found.append(name)
+        return found
+
+    def counts_from_zero(self, name: str) -> bool:
+        samples = self.samples[name]
+        is_count = bool(samples) and samples == [str(number) for number in range(len(samples))]
+        return is_count and self.distinct_share(name) == 1
+
+    def with_role(self, role: str) -> tuple[str, ...]:
+        return tuple(name for name, column in self.columns.items() if column.role == role)
+
+    @cached_property
+    def _hashes(self) -> dict[str, IntArray]:
+        self._read()
+        empty = np.arange(0)
+        return {name: np.concatenate([empty, *some]) for name, some in self._pieces.items()}
+
+    def values(self, *names: str) -> IntArray:
+        """The hashes of the different values in a column, or of their combinations in several."""
+        mixed, filled = np.zeros(1, np.int64), np.ones(1, np.bool_)
+        for name in names:
+            mixed = mixed * 1_000_003 + self._hashes[name]
+            filled = filled & (self._hashes[name] != _MISSING)
+        return distinct(mixed[filled])
+
+    def is_filled(self, name: str) -> bool:
+        return not (self._hashes[name] == _MISSING).any()
+
+    def equal_share(self, name: str, other: str) -> float:
+        """The fraction of a column's values that equal those of another column in their row."""
+        cells = self._hashes[name]
+        equal = (cells == self._hashes[other])[cells != _MISSING]
+        return float(equal.mean()) if len(equal) else 0.0
+
+    def determines(self, name: str, other: str) -> bool:
+        """Whether each value of a column always has the same cell of another one beside it."""
+        for stop in (_SAMPLE_ROWS, None):  # most columns fail within the first rows
+            ids, cells = self._hashes[name][:stop], self._hashes[other][:stop]
+            has_orphans = ((ids == _MISSING) & (cells != _MISSING)).any()
+            if has_orphans or len(distinct(ids * 1_000_003 + cells)) > len(distinct(ids)):
+                return False
+        return True
+
+    def distinct_share(self, *names: str) -> float:
+        """The different combinations of values in some columns, as a share of all rows."""
+        if names not in self._shares:
+            count = len(self._hashes[names[0]])
+            self._shares[names] = len(self.values(*names)) / count if count else 1.0
+        return self._shares[names]
+
+    def _read(self) -> None:
+        if self._is_read:
+            return
+        self._is_read = True
+        nulls = frozenset(self._options.null) or self.table.null_marks or None
+        guesses = {
+            name: TypeGuess(self.table, nulls)
+            for name, column in self.columns.items()
+            if not (column.declared or self.is_neo4j) and column.role in ("", "ID")
+        }
+        hashed = rows = 0
+        for block in self._blocks():
+            self.is_whole = hashed < HASHED_CELLS_MAX
+            rows += len(block.lines)
+            hashed += len(block.lines) * len(block.columns)
+            for (name, column), raw in zip(self.columns.items(), block.columns, strict=True):
+                cells = Column("", trimmed=column.trimmed).cleaned(raw)
+                if name in guesses:
+                    guesses[name].see(block.lines, cells)
+                if self.is_whole:
+                    self._hash(name, cells, nulls or NULL_MARKS - {"NA", "None"})
+        self.table.row_count, self.table.is_counted = rows, True
+        settled = {
+            way for g in guesses.values() if len(g.conventions) == 1 for way in g.conventions
+        }
+        for name, guess in guesses.items():
+            guessed = guess.result(self.columns[name], settled)
+            self.columns[name] = guessed.column
+            if guess.has_dates:
+                self.dated.add(name)
+            if guessed.open_flag:
+                self.open[name] = guessed
+            if guess.unstorable:
+                self.unstorable[name] = guess.unstorable
+            if guessed.note:
+                self.notes.append(guessed.note)
+
+    def _blocks(self) -> Iterator[Block]:
+        """Yield the table's blocks without its footer row."""
+        last = None
+        for block in self.table.blocks():
+            if last is not None:
+                yield last
+            else:
+                self._refuse_second_header(block)
+                self._refuse_data_as_header(block)
+            last = block
+        if last is None:
+            return
+        count = len(last.lines)
+        if self.table.is_typed_in and not self.is_neo4j and ends_in_footer(last):
+            self.has_footer = True
+            self.notes.append(f"line {last.lines[-1]} has totals or a remark, and is left out")
+            last = take_records(last, [True] * (count - 1) + [False])
+        yield last
+
+    def _refuse_missing_header(self) -> None:
+        """Refuse a table whose first row looks like data, unless pandas numbered its columns."""
+        header = self.table.header
+        is_numbered = header == [str(number) for number in range(len(header))]
+        is_number = re.fullmatch(r"-?[\d.,]+", header[0]) is not None
+        if self.table.is_typed_in and is_number and not is_numbered:
+            raise self._no_header(f"it begins with {header[0]}")
+
+    def _refuse_data_as_header(self, block: Block) -> None:
+        """Refuse a table whose header looks like data: its cells recur below, or are values."""
+        if not self.table.is_typed_in or self.is_neo4j or not len(block.lines):
+            return
+        header = [column.name for column in self.columns.values()]  # --column may rename them
+        if len(header) in (2, 3):  # an edge list
+            starts, ends = ([*cells[:_SAMPLE_ROWS]] for cells in block.columns[:2])
+            are_nodes = {*header[:2]} <= {*starts, *ends} and bool({*starts} & {*ends} - {None})
+            if are_nodes or header[0] == starts[0]:
+                raise self._no_header(f"{header[0]!r} of its first row also stands below")
+        # Names of a wide table may be numbers or dates, but then they are a series of one form.
+        for form in _VALUE_FORMS:
+            places = [place for place, name in enumerate(header) if form.fullmatch(name)]
+            cells = [cell for place in places for cell in block.columns[place][:_SAMPLE_ROWS]]
+            is_alike = all(form.fullmatch(str(cell).strip()) for cell in filter(None, cells))
+            if len(places) == 1 and is_alike and not _NUMBER_NAME.fullmatch(header[places[0]]):
+                raise self._no_header(f"its first row has {header[places[0]]}")
+        signs = list(_signs_of_data(header, block))
+        gaps = [name for name in header[1:] if name in self.unnamed]
+        has_gap = any(any(block.columns[header.index(name)]) for name in gaps)
+        if len(signs) + has_gap > 1 and not _looks_like_names(header, block, self.unnamed):
+            raise self._no_header(signs[0])
+        self.notes += [f"the first row is taken for the header, although {sign}" for sign in signs]
+
+    def _no_header(self, sign: str) -> FileProblem:
+        return FileProblem(
+            f"{self.table.origin} seems to have no header: {sign}. Add a row of names, or put a "
+            "file with them first: --nodes LABEL=header.csv,data.csv"
+        )
+
+    def _refuse_second_header(self, block: Block) -> None:
+        """Refuse a table whose first row of data looks like a second header."""
+        if not self.table.is_typed_in or self.is_neo4j or len(block.lines) < 3:
+            return
+        firsts = [
+            cells[0]
+            for cells in block.columns
+            if all(str(cell).strip()[:1].isdigit() for cell in cells[1:50])
+        ]
+        texts = [str(cell).strip() for cell in firsts if cell is not None]
+        worded = [text for text in texts if text not in NULL_MARKS | {*self._options.null}]
+        if worded and len(firsts) > 1 and not any(re.match(r"\W?\d", text) for text in worded):
+            raise FileProblem(
+                f"{self.table.origin}:{block.lines[0]}: this row has {worded[0]!r} above numbers, "
+                "as a second header or a row of units would. Leave one row of names above the data"
+            )
+
+    def _hash(self, name: str, cells: Sequence[Any], nulls: frozenset[str]) -> None:
+        text = joined(cells)
+        if text is None or ".0" in text or not nulls.isdisjoint(cells):
+            cells = [_comparable(cell, nulls) for cell in cells]
+        self._pieces[name].append(np.fromiter(map(hash, cells), np.int64, len(cells)))
+        if not self.samples[name]:
+            self.samples[name] = [c for c in dict.fromkeys(cells) if c is not None][:SAMPLE_VALUES]
+
+
+def _signs_of_data(header: Sequence[str], block: Block) -> Iterator[str]:
+    """The names that look like the cells below them. One of them may do so by chance."""
+    for name, column in zip(header, block.columns, strict=True):
+        cells = [str(cell).strip() for cell in column[:_SAMPLE_ROWS] if cell]
+        if name in cells and len(name) > 1:
+            yield f"{name!r} of its first row also stands below"
+        elif _CODE.fullmatch(name) and {*map(_pattern, cells)} == {_pattern(name)}:
+            yield f"{name!r} of its first row is a code like those below"
+
+
+def _looks_like_names(header: Sequence[str], block: Block, unnamed: Container[str]) -> bool:
+    """Whether a first row is all words in capitals, or has a word above numbers or dates."""
+    if all(name.isupper() for name in header):
+        return True
+    for name, column in zip(header, block.columns, strict=True):
+        cells = [str(cell).strip() for cell in column[:_SAMPLE_ROWS] if cell]
+        forms = (form for form in _VALUE_FORMS if not form.fullmatch(name))
+        if cells and name not in unnamed and any(all(map(f.fullmatch, cells)) for f in forms):
+            return True
+    return False
+
+
+def _pattern(code: str) -> str:
+    return re.sub(r"\d", "0", re.sub("[A-Z]", "A", code))
+
+
+def _comparable(cell: Any, nulls: frozenset[str]) -> str | None:
+    if type(cell) is str:
+        return None if cell in nulls else cell.removesuffix(".0")
+    return None if cell is None else id_text(cell)
+
+
+def _header(named: NamedTable, options: Options) -> list[Column]:
+    table = named.table
+    renamed = {column_in(table, text.partition("=")[0]) for text in options.column}
+    cells = zip(table.raw_header, table.header, strict=True)
+    header = [None if name in renamed else cell for cell, name in cells]
+    columns = parse_header(header, table.origin, options.reading, exact=not table.is_typed_in)
+    if any(column.role not in ("", "IGNORE") for column in columns):
+        return columns
+    # A column without a name may have values all the same: pandas writes its index so.
+    pairs = zip(columns, header, table.header, strict=True)
+    return [
+        c if (cell or "").strip() else replace(c, name=name, role="") for c, cell, name in pairs
+    ]

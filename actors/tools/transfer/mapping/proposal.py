@@ -1,0 +1,574 @@
+"""The mappings of an import's tables, from headers and flags, and else from names and values.
+
+The steps are: the keys of all tables; the columns that refer to those keys; and which tables are
+relationships. What the user has said is never overruled. Where the evidence allows two graphs, the
+proposal has a question instead of a guess, and each answer to it is a flag.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.mapping import names
+from rayft.actors.tools.transfer.mapping.drafts import Draft
+from rayft.actors.tools.transfer.mapping.extraction import extract_nodes
+from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
+from rayft.actors.tools.transfer.mapping.options import (
+    NODES,
+    RELATIONSHIPS,
+    Choice,
+    NamedTable,
+    Options,
+    Question,
+    column_in,
+)
+from rayft.actors.tools.transfer.mapping.profiles import Profile
+from rayft.actors.tools.transfer.mapping.targets import (
+    Evidence,
+    GraphKeys,
+    Target,
+    judge_end,
+    judge_foreign_key,
+)
+from rayft.actors.tools.transfer.tables.table import Table
+from rayft.graph.storage.base.distinct import distinct
+
+__all__ = ["Proposal", "propose"]
+
+# The nodes of an edge list that no table describes.
+_IMPLIED_LABEL: Final = "Node"
+_IMPLIED_KEY: Final = "id"
+_EDGE_TABLES: Final = ("edge", "link", "relationship", "relation", "rel")
+_WAYS: Final = {
+    "decimal": {",": "the comma parts fractions", ".": "the point parts fractions"},
+    "dates": {"dmy": "the day is first", "mdy": "the month is first"},
+}
+
+
+@dataclass
+class Proposal:
+    """The proposed mappings of all tables, or the questions that must be answered first."""
+
+    tables: list[tuple[Table, TableMapping]] = field(default_factory=list)
+    questions: list[Question] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    offers: list[Choice] = field(default_factory=list)  # nodes within wide tables
+    is_guessed: bool = False  # whether flags and headers left it open what some table's rows are
+
+
+def propose(
+    tables: Sequence[NamedTable],
+    options: Options,
+    database: Database | None = None,
+    *,
+    has_graph_files: bool = False,
+) -> Proposal:
+    """Propose mappings. ``database`` is only read, for the nodes that tables may refer to.
+
+    ``has_graph_files``: the import has other files, whose nodes are in the id space without a name.
+
+    Raises:
+        FileProblem: a table cannot be read, or a flag does not fit the tables.
+    """
+    _check_flags([named.table for named in tables], options)
+    kept = [named for named in tables if options.kind_of(named.table) != "skip"]
+    return _Proposer(kept, options, GraphKeys(database), has_graph_files).run()
+
+
+def _check_flags(tables: Sequence[Table], options: Options) -> None:
+    flags = {"id": options.id, "from": options.start, "to": options.end}
+    flags |= {"column": options.column, "reference": options.reference, "extract": options.extract}
+    for flag, text in ((flag, text) for flag, texts in flags.items() for text in texts):
+        name = text.partition("=")[0].partition(",")[0]
+        # --id alone also names the property by which relationships find nodes of the graph.
+        is_free = not name or name.endswith(".none") or (flag == "id" and options.start)
+        if tables and not is_free and not any(column_in(table, name) for table in tables):
+            there = "; ".join(f"{t.origin} has {', '.join(t.header)}" for t in tables[:10])
+            raise FileProblem(f"--{flag}: there is no column {name!r}. {there}")
+    known = [table.name for table in tables]
+    for name, _, kind in (text.rpartition("=") for text in options.kind):
+        if name.lower() not in map(str.lower, known) or kind not in (NODES, RELATIONSHIPS, "skip"):
+            raise FileProblem(
+                f"--kind takes TABLE=nodes, =relationships or =skip; tables are {', '.join(known)}"
+            )
+
+
+def _kinds(table: Table, ends: Sequence[str]) -> dict[str, list[tuple[str, str]]]:
+    """The choices of what a table's rows are, each with the flags that select it."""
+    choices = {"nodes": [("kind", f"{table.name}={NODES}")]}
+    if ends:
+        flags = [("from", f"{table.name}.{ends[0]}"), ("to", f"{table.name}.{ends[1]}")]
+        choices[f"relationships from {ends[0]} to {ends[1]}"] = flags
+    return choices | {"leave the table out": [("kind", f"{table.name}=skip")]}
+
+
+def _relationship_key(draft: Draft, ends: tuple[str, ...]) -> tuple[str, ...]:
+    """Choose the key of a table's relationships: both ends, perhaps with a line number.
+
+    Rows that record events may repeat, and get no key.
+    """
+    numbers = [name for name in draft.numbering()[-1:] if not names.is_pointer(name)]
+    is_event = any(names.dates_an_event(n, n in draft.profile.dated) for n in draft.plain_columns)
+    is_unique = draft.profile.distinct_share(*ends) == 1
+    return (*ends, *numbers) if numbers or (is_unique and not is_event) else ()
+
+
+def _subjects(tables: Sequence[Table]) -> list[names.Words]:
+    """The subject of each table.
+
+    Tables such as ``orders_2023`` and ``orders_2024`` share one if they have the same columns.
+    """
+    pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
+    found = []
+    for table, subject in pairs:
+        is_alike = all({*t.header} == {*table.header} for t, other in pairs if other == subject)
+        found.append(subject if is_alike else names.words(table.name) or subject)
+    return found
+
+
+class _Proposer:
+    def __init__(
+        self, tables: Sequence[NamedTable], options: Options, graph: GraphKeys, has_graphs: bool
+    ) -> None:
+        self._options = options
+        self._graph = graph
+        self._has_graph_files = has_graphs
+        self._proposal = Proposal()
+        subjects = _subjects([named.table for named in tables])
+        self._drafts = [
+            Draft(named, Profile(named, options), subject)
+            for named, subject in zip(tables, subjects, strict=True)
+        ]
+
+    def run(self) -> Proposal:
+        proposal, drafts = self._proposal, self._drafts
+        for draft in drafts:
+            self._set_kind(draft)
+            self._ask_about_columns(draft)
+            proposal.is_guessed |= not (draft.named.kind or draft.profile.is_neo4j)
+        for draft in drafts:
+            if draft.kind != RELATIONSHIPS:
+                self._set_key(draft)
+        self._share_id_space()
+        for draft in drafts:
+            if not draft.kind:
+                self._find_edge_list(draft)
+        for draft in drafts:
+            if draft.kind == RELATIONSHIPS:
+                self._set_ends(draft)
+            else:
+                self._find_references(draft)
+        self._find_composite_references()
+        for draft in drafts:
+            if not draft.kind and not draft.is_open:
+                self._settle_kind(draft)
+        for draft in drafts:
+            if draft.kind == NODES and not draft.key and not draft.key_is_given:
+                self._complete_key(draft)
+            self._extract(draft)
+            draft.profile.notes += [
+                f"{name!r} only numbers the rows, and is left out; --id makes it the key"
+                for name in draft.unused_row_numbers
+            ]
+            proposal.notes += [f"{draft.profile.table.origin}: {n}" for n in draft.profile.notes]
+        if not proposal.questions:
+            proposal.tables = [(draft.profile.table, draft.mapping()) for draft in drafts]
+        return proposal
+
+    def _extract(self, draft: Draft) -> None:
+        chosen = self._flagged(draft, self._options.extract)
+        if draft.kind == NODES and (chosen or not draft.profile.is_neo4j):
+            taken = {label for d in self._drafts if d.kind == NODES for label in d.labels}
+            self._proposal.offers += extract_nodes(draft, chosen, taken)
+        elif chosen and draft.kind:
+            name = draft.profile.table.name
+            raise FileProblem(f"--extract needs rows that are nodes: add --kind {name}={NODES}")
+
+    def _ask(self, draft: Draft, text: str, choices: dict[str, list[tuple[str, str]]]) -> None:
+        answers = tuple(Choice(meaning, tuple(flags)) for meaning, flags in choices.items())
+        self._proposal.questions.append(Question(f"{draft.profile.table.origin}: {text}", answers))
+
+    def _others(self, draft: Draft) -> list[Draft]:
+        return [other for other in self._drafts if other.subject != draft.subject]
+
+    def _flagged(self, draft: Draft, texts: Sequence[str]) -> dict[str, str]:
+        """The columns of a table that flags name, each with what follows its equals sign."""
+        pairs = (text.partition("=") for text in texts)
+        found = ((column_in(draft.profile.table, name), value) for name, _, value in pairs)
+        return {column: value for column, value in found if column}
+
+    # ----------------------------------------------------------------- columns and keys
+
+    def _set_kind(self, draft: Draft) -> None:
+        profile, options = draft.profile, self._options
+        has_ends = profile.with_role("START_ID") or profile.with_role("END_ID")
+        if self._flagged(draft, options.start) and self._flagged(draft, options.end):
+            has_ends = ("",)
+        has_nodes = profile.is_neo4j or self._flagged(draft, options.extract)
+        by_header = RELATIONSHIPS if has_ends else NODES if has_nodes else ""
+        draft.kind = draft.named.kind or options.kind_of(profile.table) or by_header
+        if draft.kind == NODES and profile.with_role("START_ID"):
+            raise FileProblem(
+                f"{profile.table.origin} has relationships, not nodes: name it with --relationships"
+            )
+        if draft.kind == NODES and draft.named.names:
+            (draft.subject,) = names.subjects(draft.named.names[:1])
+
+    def _ask_about_columns(self, draft: Draft) -> None:
+        profile, table = draft.profile, draft.profile.table.name
+        for name, reason in profile.unstorable.items():
+            leave = {"leave it out": [("column", f"{table}.{name}=:IGNORE")]}
+            self._ask(draft, f"no property can hold the column {name!r}, {reason}", leave)
+        for name, guessed in profile.open.items():
+            flag = guessed.open_flag
+            choices = {meaning: [(flag, way)] for way, meaning in _WAYS[flag].items()}
+            choices["it is text"] = [("column", f"{table}.{name}={name}:string")]
+            self._ask(draft, f"what does {guessed.example} in the column {name!r} mean?", choices)
+
+    def _set_key(self, draft: Draft) -> None:
+        profile, table = draft.profile, draft.profile.table
+        draft.key = profile.with_role("ID")
+        if draft.key:
+            draft.space = next(filter(None, (profile.columns[n].space for n in draft.key)), "")
+        for text in sorted(self._options.id, key=lambda text: text.startswith(f"{table.name}.")):
+            parts = [text] if column_in(table, text) else text.split(",")
+            key = tuple(column_in(table, part) for part in parts)
+            if all(key) or text.lower() == f"{table.name}.none".lower():
+                draft.key, draft.key_is_given = tuple(filter(None, key)), True
+        if not draft.key_is_given:
+            draft.key = draft.key or table.primary_key
+            draft.key_is_given = bool(draft.key) or profile.is_neo4j
+        if draft.key_is_given:
+            return
+        ids = draft.own_ids(self._others(draft))
+        unique = [name for name in ids if profile.distinct_share(name) == 1]
+        clear = [n for n in ids[:1] if not names.stem(n) or names.likeness(n, draft.subject) == 3]
+        if unique and (not clear or unique[0] == clear[0] or profile.distinct_share(*clear) < 0.5):
+            draft.key = (unique[0],)
+        elif table.foreign_keys:  # its database declares keys, and has none for these rows
+            return
+        elif clear and not draft.named.kind and not self._numbered_within(draft, clear[0]):
+            draft.key = (clear[0],)  # so that other tables are judged as if it were the key
+            choices = {
+                "yes: leave out rows that repeat or lack it": [("id", f"{table.name}.{clear[0]}")],
+                "no: the rows have no key": [("id", f"{table.name}.none")],
+            }
+            self._ask(draft, f"{clear[0]!r} repeats or is missing. Is it the key?", choices)
+
+    def _numbered_within(self, draft: Draft, name: str) -> bool:
+        """Whether a column only numbers the rows that belong together, as the lines of an order."""
+        share = draft.profile.distinct_share
+        others = [one for one in draft.id_columns if one != name and names.is_id_like(one)]
+        return share(name) < 0.7 and any(share(name, other) == 1 for other in others)
+
+    def _share_id_space(self) -> None:
+        """Give the tables of ``--nodes`` one id space if their ids do not overlap."""
+        flagged = [d for d in self._drafts if d.named.kind == NODES and d.space is None]
+        flagged = [draft for draft in flagged if draft.key_is_given and len(draft.key) == 1]
+        if flagged and any(draft.kind == RELATIONSHIPS for draft in self._drafts):
+            values = np.concatenate([draft.profile.values(draft.key[0]) for draft in flagged])
+            if len(distinct(values)) == len(values):
+                for draft in flagged:
+                    draft.space = ""
+
+    def _complete_key(self, draft: Draft) -> None:
+        """Choose a key for a table without an id: a referenced column, or a combination."""
+        profile, label = draft.profile, "".join(draft.labels[:1])
+        used = [r for d in self._drafts for r in (*d.ends, *d.references.values())]
+        wanted = {r.key for r in used if r.label == label}
+        candidates: list[tuple[str, ...]]
+        columns = (*draft.id_columns, *profile.row_numbers)
+        candidates = [(n,) for n in columns if (profile.columns[n].name,) in wanted]
+        if not draft.named.kind and (numbering := draft.numbering()):
+            candidates.append(numbering)
+        draft.key = next((key for key in candidates if profile.distinct_share(*key) == 1), ())
+
+    # ----------------------------------------------------------------- references
+
+    @cached_property
+    def _table_targets(self) -> list[Target]:
+        found: dict[tuple[str, str, str | None], Target] = {}
+        for draft in (draft for draft in self._drafts if draft.kind != RELATIONSHIPS):
+            profile, label = draft.profile, "".join(draft.labels[:1])
+            others = [] if profile.is_neo4j else draft.id_columns
+            unique = [name for name in others if profile.distinct_share(name) == 1]
+            texts = [n for n in unique if not all(map(str.isdigit, profile.samples[n]))]
+            if draft.key:  # a second key is text: unique numbers are mostly amounts
+                unique = texts
+            else:
+                named = [n for n in texts if not names.is_id_like(n)]
+                unique = [n for n in unique if n == others[0] or n in named]
+                unique += profile.row_numbers[:1]
+            natural = draft.natural_key(self._others(draft))
+            for name in dict.fromkeys([*draft.key[: len(draft.key) == 1], *unique]):
+                is_key = draft.key == (name,) or name == natural
+                space, stored = draft.space if is_key else None, profile.columns[name].name
+                is_number = not is_key and name in profile.row_numbers
+                new = Target(label, stored, draft.subject, (), space, is_key, is_number)
+                old = found.get((label, stored, space), new)
+                found[label, stored, space] = replace(old, columns=(*old.columns, (profile, name)))
+        return list(found.values())
+
+    @cached_property
+    def _targets(self) -> list[Target]:
+        labels = {target.label for target in self._table_targets}
+        # What an earlier import of the same tables has made must not change their mapping.
+        labels |= {label for draft in self._drafts if not draft.kind for label in draft.labels}
+        of_graph = self._graph.targets(self._options.id)
+        return self._table_targets + [target for target in of_graph if target.label not in labels]
+
+    def _evidence(self, draft: Draft, column: str) -> Evidence:
+        return Evidence(draft.profile, column, draft.subject, self._graph)
+
+    def _named_target(self, column: str, text: str) -> Reference:
+        """The reference that ``LABEL`` or ``LABEL.PROPERTY`` stands for."""
+        label, _, key = text.partition(".")
+        for target in sorted(self._targets, key=lambda target: not target.is_key):
+            if target.label == label and key in ("", target.property):
+                return replace(target.reference(column), create=self._options.create_nodes)
+        known = self._graph.properties.get(label)
+        if known and not key:
+            raise FileProblem(
+                f"the nodes :{label} have no key. Say {label}.PROPERTY, with one of "
+                f"{', '.join(known)}"
+            )
+        has_nodes = known is not None or any(label in draft.labels for draft in self._drafts)
+        create = self._options.create_nodes or not has_nodes
+        return Reference((column,), label, (key or _IMPLIED_KEY,), create=create)
+
+    def _find_references(self, draft: Draft) -> None:
+        table = draft.profile.table
+        flagged = self._flagged(draft, self._options.reference)
+        for column, text in flagged.items():
+            if text != "none":
+                reference = self._named_target(column, text)
+                kind = names.reference_type(column, names.words(reference.label))
+                draft.references[column] = replace(reference, type=kind)
+        if draft.named.kind or draft.profile.is_neo4j or draft.is_open:
+            return
+        flagged |= self._flagged(draft, self._options.extract)
+        declared = self._declared_references(draft, flagged)
+        has_declarations = any(other.profile.table.foreign_keys for other in self._drafts)
+        natural = draft.natural_key(self._others(draft))
+        for column in draft.id_columns:
+            is_key = draft.key == (column,) or column == natural
+            if column in flagged or column in declared or (is_key and not names.stem(column)):
+                continue
+            evidence = self._evidence(draft, column)
+            targets = self._targets
+            if is_key or (has_declarations and table.foreign_keys is not None):
+                targets = [t for t in targets if t.is_key and evidence.naming(t) == 3]
+            if is_key:  # of two tables with the same key, the one that it names is referred to
+                targets = [t for t in targets if names.likeness(column, t.subject) == 3]
+            verdict = judge_foreign_key(evidence, targets)
+            if target := verdict.target:
+                kind = names.reference_type(column, target.subject)
+                reference = target.reference(column, kind)
+                # A name beside an id says the same again.
+                if target.is_key or not self._has_id_of(draft, target):
+                    draft.references[column] = replace(reference, create=self._options.create_nodes)
+            elif verdict.candidates:
+                candidates = [t for t in verdict.candidates if not evidence.contradicts(t)]
+                is_foreign = not all(map(evidence.is_own, verdict.candidates))
+                if candidates or (is_foreign and names.is_pointer(column)):
+                    self._ask_for_target(draft, column, candidates, "reference")
+            elif names.is_pointer(column) and not is_key and len(self._drafts) > 1:
+                draft.profile.notes.append(
+                    f"{column!r} fits no key, and stays a property; --reference says otherwise"
+                )
+        order = {name: place for place, name in enumerate(table.header)}
+        draft.references = dict(sorted(draft.references.items(), key=lambda item: order[item[0]]))
+
+    def _find_composite_references(self) -> None:
+        """Find the foreign keys of several columns that no database has declared."""
+        drafts = [d for d in self._drafts if not (d.kind == RELATIONSHIPS or d.profile.is_neo4j)]
+        found = []
+        for draft in drafts:
+            if draft.named.kind or draft.profile.table.foreign_keys:
+                continue
+            others = (owner for owner in drafts if owner.subject != draft.subject)
+            keys = [(owner, key) for owner in others if (key := owner.composite_key_in(draft))]
+            for owner, key in keys:
+                rivals = [one for one, its in keys if its == key and one.subject != owner.subject]
+                if not rivals or {*names.stem(key[-1])} & {*owner.subject}:
+                    found.append((draft, owner, key))
+        for draft, owner, key in found:
+            columns = tuple(map(draft.column_like, key))
+            if not self._flagged(draft, self._options.reference).keys().isdisjoint(columns):
+                continue
+            owner.key = key
+            stored = tuple(owner.profile.columns[name].name for name in key)
+            kind = names.reference_type("", owner.subject)
+            # It replaces the first column's own relationship, unless some rows have only that.
+            place = columns[0 if all(map(draft.profile.is_filled, columns)) else -1]
+            draft.references[place] = Reference(columns, owner.labels[0], stored, type=kind)
+
+    def _has_id_of(self, draft: Draft, target: Target) -> bool:
+        ids = (name for name in draft.id_columns if names.is_id_like(name))
+        return any(names.likeness(name, target.subject) == 3 for name in ids) and any(
+            one.label == target.label for one in draft.references.values()
+        )
+
+    def _declared_references(self, draft: Draft, flagged: dict[str, str]) -> set[str]:
+        """Turn a database's declared foreign keys into references, and return their columns."""
+        table = draft.profile.table
+        for foreign in table.foreign_keys or ():
+            for other in self._drafts:
+                there = other.profile.table
+                if there.paths != table.paths or there.name.lower() != foreign.table.lower():
+                    continue
+                key = tuple(column_in(there, name) for name in foreign.key) or there.primary_key
+                first = foreign.columns[0]
+                if first in flagged or not all(key) or len(key) != len(foreign.columns):
+                    continue
+                kind = names.reference_type(first if len(key) == 1 else "", other.subject)
+                stored = tuple(other.profile.columns[name].name for name in key)
+                reference = Reference(foreign.columns, other.labels[0], stored, type=kind)
+                draft.references[foreign.columns[first in draft.references and -1]] = reference
+        return {name for foreign in table.foreign_keys or () for name in foreign.columns}
+
+    def _ask_for_target(
+        self, draft: Draft, column: str, candidates: Sequence[Target], flag: str
+    ) -> None:
+        draft.is_open = True
+        name = f"{draft.profile.table.name}.{column}"
+        choices = {f"to {target}": [(flag, f"{name}={target}")] for target in candidates}
+        label = names.label_of(names.stem(column))
+        if flag == "reference":
+            if label and names.is_pointer(column) and all(t.label != label for t in self._targets):
+                choices[f"to new nodes :{label}"] = [(flag, f"{name}={label}")]
+            choices["to none: it is a property"] = [(flag, f"{name}=none")]
+        else:
+            choices["to new nodes"] = [(flag, f"{name}={_IMPLIED_LABEL}")]
+        self._ask(draft, f"to which nodes does the column {column!r} refer?", choices)
+
+    # ----------------------------------------------------------------- relationships
+
+    def _find_edge_list(self, draft: Draft) -> None:
+        pair = names.edge_columns(draft.id_columns)
+        if pair is None or draft.profile.table.foreign_keys:
+            return
+        is_plain = all(len(set(names.stem(name)) - {"node"}) == 1 for name in pair)
+        is_span = names.stem(pair[0]) == ("start",) and not names.is_id_like(pair[0])
+        has_edges_name = draft.subject[-1] in _EDGE_TABLES
+        if has_edges_name or (is_plain and not is_span and not draft.key):
+            draft.kind, draft.key = RELATIONSHIPS, ()
+        elif is_plain and not is_span:
+            draft.is_open = True
+            self._ask(draft, "what are its rows?", _kinds(draft.profile.table, pair))
+
+    def _set_ends(self, draft: Draft) -> None:
+        profile, options = draft.profile, self._options
+        pair: Sequence[str] = names.edge_columns(draft.id_columns) or ()
+        if not pair and not profile.is_neo4j and not (options.start or options.end):
+            self._find_references(guess := replace(draft, named=NamedTable(profile.table)))
+            pair = list(guess.references) if len(guess.references) == 2 else ()
+            if guess.is_open:
+                return
+        sides = (("START_ID", "from", options.start), ("END_ID", "to", options.end))
+        for side, (role, flag, texts) in enumerate(sides):
+            flagged = self._flagged(draft, (*options.reference, *texts))
+            columns = tuple(self._flagged(draft, texts))[-1:] or profile.with_role(role)
+            columns = columns or tuple(pair[side : side + 1])
+            if not columns:
+                raise FileProblem(
+                    f"{profile.table.origin}: no column says where the relationships begin and "
+                    "end. Name two of its columns with --from and --to: "
+                    f"{', '.join(profile.table.header)}"
+                )
+            if flagged.get(columns[0]):
+                draft.ends.append(self._named_target(columns[0], flagged[columns[0]]))
+            elif end := self._end(draft, columns, flag):
+                draft.ends.append(end)
+        if len(draft.ends) == 2 and draft.ends[0].columns == draft.ends[1].columns:
+            raise FileProblem(f"{profile.table.origin}: --from and --to must name two columns")
+        if draft.subject[-1] in _EDGE_TABLES and not draft.named.names:
+            for name in draft.plain_columns:  # Gephi's Type says whether an edge is directed
+                kinds = {text.lower() for text in profile.samples[name]} - {
+                    "directed",
+                    "undirected",
+                }
+                if name.lower() in ("type", "relation") and kinds and profile.is_filled(name):
+                    draft.type_column = name
+
+    def _end(self, draft: Draft, columns: tuple[str, ...], flag: str) -> Reference | None:
+        """The reference to one end of a table's relationships; ``None`` if the
+        user must be asked.
+        """
+        profile, create = draft.profile, self._options.create_nodes
+        column = profile.columns[columns[0]]
+        space = next(filter(None, (profile.columns[name].space for name in columns)), "")
+        members = [d for d in self._drafts if d.kind == NODES and d.space == space]
+        keys = {(*d.labels[:1], *(d.profile.columns[n].name for n in d.key)) for d in members}
+        shared = Reference(columns, space=space)
+        if len(keys) == 1 and all(key := keys.pop()) and len(key) == len(columns) + 1:
+            shared = replace(shared, label=key[0], key=key[1:], create=create)
+        has_members = bool(members) or (self._has_graph_files and not space)
+        if (column.role and has_members) or len(columns) > 1:
+            return shared
+        named = [target for target in self._targets if space and target.label == space]
+        if named:
+            return named[0].reference(columns[0])
+        if space and any(target.space is not None for target in self._table_targets):
+            return shared  # the ids of other id spaces are not meant
+        evidence = self._evidence(draft, columns[0])
+        verdict = judge_end(evidence, self._targets)
+        fitting = [verdict.target] if verdict.target else verdict.candidates
+        pooled = [t for t in self._table_targets if t.space == "" and evidence.share(t) > 0]
+        if has_members and (len(pooled) > 1 or all(t.space == "" for t in fitting)):
+            return shared
+        if verdict.target:
+            target = verdict.target
+            is_implied = target.label == _IMPLIED_LABEL and not target.columns
+            return replace(target.reference(columns[0]), create=create or is_implied)
+        fitting = fitting or [target for target in self._table_targets if target.is_key]
+        if fitting:
+            self._ask_for_target(draft, columns[0], fitting, flag)
+            return None
+        if column.role and not create:
+            return shared
+        return Reference(columns, space or _IMPLIED_LABEL, (_IMPLIED_KEY,), create=True)
+
+    def _settle_kind(self, draft: Draft) -> None:
+        """Decide whether an undescribed table holds nodes, or relationships between two tables."""
+        profile, references = draft.profile, list(draft.references.values())
+        label = draft.labels[0]
+        others = (r for d in self._drafts for r in (*d.ends, *d.references.values()))
+        is_referred_to = any(reference.label == label for reference in others)
+        ends = tuple(name for reference in references for name in reference.columns)
+        draft.kind = NODES
+        if len(references) == 2 and not is_referred_to and all(map(profile.is_filled, ends)):
+            own_key = [name for name in draft.key if name not in ends]
+            is_bare = set(draft.plain_columns) == {*ends, *own_key} and len(own_key) <= 1
+            joins = all(set(names.words(r.label)) <= set(draft.subject) for r in references)
+            is_pair = references[0].label != references[1].label
+            if not own_key or len(draft.key) > 1 or is_bare or (joins and is_pair):
+                if names.edge_columns(ends) == ends[::-1]:
+                    references.reverse()
+                draft.kind = RELATIONSHIPS
+                draft.ends = [replace(reference, type="") for reference in references]
+                if not own_key and not draft.key_is_given:
+                    draft.key = _relationship_key(draft, ends)
+        elif not (draft.key or draft.key_is_given or is_referred_to or references):
+            self._ask_for_kind(draft)
+
+    def _ask_for_kind(self, draft: Draft) -> None:
+        """Ask the user whether an unconnected table is an edge list or holds nodes."""
+        profile, table = draft.profile, draft.profile.table
+        ends: Sequence[str] = ()
+        pair = names.edge_columns(draft.id_columns) or tuple(draft.plain_columns[:2])
+        if len(pair) == 2 and set(pair) <= set(draft.id_columns):
+            overlap = np.isin(profile.values(pair[0]), profile.values(pair[1])).any()
+            is_bare = len(draft.plain_columns) == 2 and profile.distinct_share(pair[0]) < 1
+            if overlap or is_bare or all(map(names.is_id_like, pair)):
+                ends = pair
+        siblings = sum(other.profile.table.paths == table.paths for other in self._drafts)
+        if ends or (table.is_typed_in and siblings > 1):
+            self._ask(draft, "what are its rows?", _kinds(table, ends))

@@ -1,0 +1,250 @@
+"""The nodes that a column can refer to, and the evidence that it does: its name and its values."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.entity_batches import Identity, Keys
+from rayft.actors.tools.transfer.existing import Existing
+from rayft.actors.tools.transfer.id_table import NOWHERE
+from rayft.actors.tools.transfer.mapping import names
+from rayft.actors.tools.transfer.mapping.model import Reference
+from rayft.actors.tools.transfer.mapping.profiles import Profile
+from rayft.actors.tools.transfer.table_import import unique_keys
+from rayft.graph.cypher.literals import quoted_name
+
+__all__ = ["Evidence", "GraphKeys", "Target", "Verdict", "judge_end", "judge_foreign_key"]
+
+LABELS_MAX: Final = 200  # of the graph, that are looked at for keys
+_FIRST_IMPORTED: Final = "MATCH (p:RayftImport {phase: 1}) WHERE p.made > 0 RETURN min(p.first)"
+_GENERIC: Final = frozenset({(), ("name",), ("title",), ("type",), ("email",), ("date",)})
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """Nodes that a column may refer to, by a property that identifies them.
+
+    They come from tables of this import, or from the graph.
+    """
+
+    label: str
+    property: str
+    subject: names.Words
+    columns: tuple[tuple[Profile, str], ...] = ()  # where tables have the values
+    space: str | None = None
+    is_key: bool = True  # otherwise, it is only unique
+    is_row_number: bool = False  # only the ends of an edge list can mean these
+
+    def reference(self, column: str, kind: str = "") -> Reference:
+        label, key = (self.label, (self.property,)) if self.label and self.property else ("", ())
+        return Reference((column,), label, key, self.space, kind)
+
+    def has_long_values(self) -> bool:
+        """Whether the target's ids are long, so that amounts hardly equal them by chance."""
+        samples = [text for profile, name in self.columns for text in profile.samples[name]]
+        return bool(samples) and all(len(text) > 3 for text in samples)
+
+    def __str__(self) -> str:
+        return f"{self.label}.{self.property}"
+
+
+class GraphKeys:
+    """Finds the key properties of the graph's nodes, querying the database only on demand."""
+
+    def __init__(self, database: Database | None) -> None:
+        self._database = database
+
+    @cached_property
+    def properties(self) -> dict[str, list[str]]:
+        """The property names of one sample node for each label of the graph."""
+        if self._database is None:
+            return {}
+        found = {}
+        # What an import that was cut off has created must not change the mapping of its next run.
+        ((first,),) = self._database.run(_FIRST_IMPORTED, {})
+        before = {"first": 2**62 if first is None else first}
+        for (label,) in self._database.run("CALL db.labels()", {})[:LABELS_MAX]:
+            query = f"MATCH (n:{quoted_name(label)}) WHERE id(n) < $first RETURN keys(n) LIMIT 1"
+            for (keys,) in self._database.run(query, before):
+                found[label] = keys
+        found.pop("RayftImport", None)
+        return found
+
+    def targets(self, ids: Sequence[str]) -> list[Target]:
+        """The graph's keys: those with a constraint, else those in ``ids`` or named like an id."""
+        constrained = unique_keys(self._database) if self._database and self.properties else []
+        found = []
+        for label, properties in self.properties.items():
+            (subject,) = names.subjects([label])
+            keys = [key[0] for owner, key in constrained if owner == label and len(key) == 1]
+            keys = [name for name in properties if name in ids] or keys
+            parts = {name for owner, key in constrained if owner == label for name in key}
+            keys = keys or [
+                name
+                for name in properties
+                if name not in parts  # of a composite key
+                and names.is_id_like(name)
+                and (not names.stem(name) or names.likeness(name, subject))
+            ]
+            found += [Target(label, key, subject) for key in keys]
+        return found
+
+    def share(self, target: Target, texts: Sequence[str]) -> float:
+        """The fraction of some ids for which the graph has nodes of the target."""
+        if self._database is None or not texts or target.label not in self.properties:
+            return 0.0
+        keys = Keys("", texts, Identity(target.label, (target.property,), ("string",)))
+        return float(np.mean(Existing(self._database).nodes_with(keys) != NOWHERE))
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The target that a column refers to, or the candidates if that is undecided."""
+
+    target: Target | None = None
+    candidates: tuple[Target, ...] = ()
+
+
+class Evidence:
+    """The evidence from a column's name and values that it refers to a target."""
+
+    def __init__(self, profile: Profile, column: str, subject: names.Words, graph: GraphKeys):
+        self.profile = profile
+        self.column = column
+        self.name = profile.columns[column].name or column
+        self.subject = subject
+        self._graph = graph
+        self._shares: dict[Target, float] = {}
+
+    @cached_property
+    def values(self) -> np.ndarray:
+        return self.profile.values(self.column)
+
+    def share(self, target: Target) -> float:
+        """The fraction of the column's distinct values that occur among the target's ids."""
+        if target not in self._shares:
+            found = np.zeros(len(self.values), np.bool_)
+            for profile, column in target.columns:
+                found |= np.isin(self.values, profile.values(column))
+            share = float(found.mean()) if len(found) else 0.0
+            if share < 1 and target.is_key and target.property:
+                share = max(share, self._graph.share(target, self.profile.samples[self.column]))
+            self._shares[target] = share
+        return self._shares[target]
+
+    def naming(self, target: Target) -> int:
+        """Score how clearly the column's name refers to the target, from 0 to 3."""
+        own, other = names.words(self.name), names.words(target.property)
+        found = names.likeness(self.name, target.subject)
+        if target.is_key and names.stem(target.property) not in _GENERIC:
+            # The key's own name, perhaps after a role: sku, billing_cust_no.
+            found = max(found, 3 if own == other else 2 if own[-len(other) :] == other else 0)
+        if other and len(own) > len(other) and own[-len(other) :] == other:  # customer_email
+            found = max(found, names.likeness("_".join(own[: -len(other)]), target.subject))
+        return found
+
+    def is_scale(self, target: Target) -> bool:
+        """Whether a few small numbers recur, as ratings do, while the target has many ids."""
+        samples = self.profile.samples[self.column]
+        if not all(map(str.isdecimal, samples)) or self.profile.table.row_count < 2 * len(samples):
+            return False
+        count = sum(profile.table.row_count for profile, _ in target.columns)
+        return 3 * max(map(int, samples), default=0) < count
+
+    def is_own(self, target: Target) -> bool:
+        return any(profile is self.profile for profile, _ in target.columns)
+
+    def contradicts(self, target: Target) -> bool:
+        """Whether the values fit only by chance, as the names are those of different things."""
+        if names.is_role(self.name) or self.is_distinctive or self.naming(target):
+            return False
+        return names.contradicts(self.name, target.subject, target.property)
+
+    def echo(self, target: Target) -> float:
+        """The fraction of the column's cells that only repeat their own row's id."""
+        own = [name for profile, name in target.columns if profile is self.profile]
+        return self.profile.equal_share(self.column, own[0]) if own else 0.0
+
+    @property
+    def is_distinctive(self) -> bool:
+        """Whether the values would hardly occur in another column by chance, as 1, 2 and 3 do."""
+        samples = self.profile.samples[self.column]
+        return bool(samples) and not any(text.lstrip("-").isdigit() for text in samples)
+
+
+def judge_foreign_key(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
+    """Decide whether a column is a foreign key, and to which of ``targets`` it refers."""
+    name, column = evidence.name, (evidence.profile, evidence.column)
+    targets = [t for t in targets if column not in t.columns and not t.is_row_number]
+    upward, role = names.points_upward(name, evidence.subject), names.is_role(name)
+    # A code may equal its row's id. So may the parent of a root, but not that of every row.
+    targets = [t for t in targets if evidence.echo(t) < (1 if upward or role else 0.5)]
+    has_ids = names.is_id_like(name) or names.is_pointer(name)
+    if not len(evidence.values) or (names.is_amount(name) and not evidence.is_distinctive):
+        return Verdict()
+    for level in (3, 2, 1):
+        named = [target for target in targets if evidence.naming(target) == level]
+        if level == 1 and not has_ids:
+            named = [target for target in named if evidence.is_distinctive]
+        # Neither "category" among categories nor "tag_id" in post_tags means its own table.
+        if not (upward or role) and (not has_ids or (level == 1 and len(named) > 1)):
+            named = [target for target in named if not evidence.is_own(target)]
+        fitting = _best([t for t in named if evidence.share(t) >= 0.5], evidence)
+        if len(fitting) == 1 and (has_ids or not evidence.is_scale(fitting[0])):
+            return Verdict(fitting[0])
+        keys = [t for t in named if t.is_key and not evidence.is_own(t)]
+        if fitting or (keys and has_ids and level == 3):
+            if len(keys) == 1 and not all(profile.is_whole for profile, _ in keys[0].columns):
+                return Verdict(keys[0])
+            return Verdict(candidates=tuple(fitting or keys))
+    return _judge_by_values(evidence, targets)
+
+
+def _judge_by_values(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
+    """Decide by its values alone what a column refers to, since its name matches no table."""
+    name = evidence.name
+    upward, pointer = names.points_upward(name, evidence.subject), names.is_pointer(name)
+    role = upward or names.is_role(name)
+    keys = [target for target in targets if target.is_key or (role and evidence.is_distinctive)]
+    if not (pointer or role or evidence.is_distinctive):
+        keys = [target for target in keys if target.has_long_values()]
+    fitting = _best([t for t in keys if evidence.share(t) >= (0.5 if pointer else 0.8)], evidence)
+    own = [target for target in keys if evidence.is_own(target) and evidence.share(target) >= 0.5]
+    people = [target for target in fitting if names.fills_role(name, target.subject)]
+    if upward and own:
+        return Verdict(own[0])
+    if role and len(people) == 1:
+        return Verdict(people[0])
+    if len(fitting) == 1 and evidence.is_distinctive:
+        return Verdict(fitting[0])
+    return Verdict(candidates=tuple(fitting))
+
+
+def judge_end(evidence: Evidence, targets: Sequence[Target]) -> Verdict:
+    """Decide which nodes a column refers to that is known to be a relationship's end."""
+    keys = [target for target in targets if target.is_key]
+    named = [target for target in keys if evidence.naming(target) >= 2]
+    if len(named) == 1 and (evidence.share(named[0]) > 0 or not len(evidence.values)):
+        return Verdict(named[0])
+    fitting = _best([target for target in keys if evidence.share(target) > 0], evidence)
+    fitting = fitting or _best([t for t in targets if evidence.share(t) >= 0.5], evidence)
+    is_role = names.is_role(evidence.name)
+    imported = [t for t in fitting if t.columns and evidence.share(t) == 1]
+    people = [t for t in fitting if is_role and names.fills_role(evidence.name, t.subject)]
+    for some in (fitting, people, imported):
+        if len(some) == 1:
+            return Verdict(some[0])
+    return Verdict(candidates=tuple(fitting or named))
+
+
+def _best(targets: Sequence[Target], evidence: Evidence) -> list[Target]:
+    """The targets that match nearly as many values as the best one, preferring keys."""
+    most = max(map(evidence.share, targets), default=0.0)
+    close = [target for target in targets if evidence.share(target) >= 0.8 * most]
+    return [target for target in close if target.is_key] or close

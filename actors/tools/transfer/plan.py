@@ -1,0 +1,208 @@
+"""An import of files from its mappings to its report, for the command, the handle and the page.
+
+``files.find_files`` opens the files, ``propose_for`` proposes their mappings, ``Plan.of`` takes a
+proposal without questions, and ``carried_out`` imports. Nothing here prints or asks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from dataclasses import dataclass
+from typing import Final
+
+import msgspec
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped, ScriptDatabase
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.entity_batches import Source
+from rayft.actors.tools.transfer.existing import has_first_nodes
+from rayft.actors.tools.transfer.files import Files, name_of
+from rayft.actors.tools.transfer.importer import Importer, Report
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.mapping.mapping_file import MappingFile
+from rayft.actors.tools.transfer.mapping.options import Choice, Options
+from rayft.actors.tools.transfer.mapping.proposal import Proposal, propose
+from rayft.actors.tools.transfer.script_runner import ScriptRunner, check_script
+from rayft.actors.tools.transfer.table_import import constrain_keys, sources_of
+from rayft.actors.tools.transfer.unfinished import unfinished
+
+__all__ = [
+    "SKIPPED_MAX",
+    "Plan",
+    "carried_out",
+    "goes_on",
+    "import_rows",
+    "propose_for",
+    "saved_proposal",
+]
+
+SKIPPED_MAX: Final = 1000  # rows that an import may leave out, unless its user says otherwise
+# Of a script, before the first write. Longer ones are dumps, whose parsing would double their time.
+_CHECKED_STATEMENTS: Final = 500
+
+# It is given the number of rows, or 0 if that is unknown, and yields what counts those done.
+ShowProgress = Callable[[int], AbstractContextManager[Callable[..., None]]]
+
+
+def propose_for(files: Files, options: Options, database: Database | None) -> Proposal:
+    return propose(files.tables, options, database, has_graph_files=bool(files.graphs))
+
+
+def saved_proposal(files: Files, saved: MappingFile) -> Proposal:
+    """The mappings that a file gives to the tables, with a note on each table that it lacks."""
+    tables = [named.table for named in files.tables]
+    proposal = Proposal(saved.mappings(tables))
+    used = [table for table, _ in proposal.tables]
+    proposal.notes = [f"{t.origin} is not in the mapping" for t in tables if t not in used]
+    return proposal
+
+
+@dataclass(frozen=True)
+class Plan:
+    """The files of an import, and the mappings of its tables."""
+
+    files: Files
+    tables: list[MappedTable]
+    options: Options
+    is_guessed: bool
+    append: bool
+    notes: list[str]
+    offers: list[Choice]  # further graphs that flags would make of the tables
+
+    @classmethod
+    def of(
+        cls,
+        files: Files,
+        proposal: Proposal,
+        options: Options,
+        *,
+        append: bool,
+        spelling: Callable[[Choice], str] = str,
+    ) -> Plan:
+        """Raises ``FileProblem`` if the proposal has questions, with the flag for each answer."""
+        if proposal.questions:
+            lines = ["nothing was imported, because the files leave this open:"]
+            for question in proposal.questions:
+                lines += [
+                    question.text,
+                    *(f"  {c.meaning}: add {spelling(c)}" for c in question.choices),
+                ]
+            raise FileProblem("\n".join(lines))
+        mapped = [MappedTable(table, mapping, append=append) for table, mapping in proposal.tables]
+        notes = [*files.notes, *proposal.notes]
+        return cls(files, mapped, options, proposal.is_guessed, append, notes, proposal.offers)
+
+    @property
+    def sources(self) -> list[Source]:
+        return sources_of(self.tables, self.files.graphs)
+
+    @property
+    def row_count(self) -> int:
+        """About how many rows are read, for the progress."""
+        rows = sum(t.table.row_count * (1 + len(t.mapping.references)) for t in self.tables)
+        return rows + sum(graph.lines for graph in self.files.graphs)
+
+    @property
+    def meaning(self) -> str:
+        """A text that is equal for imports that make the same rows of the same files."""
+        mappings = [table.mapping for table in self.tables]
+        options = self.options
+        parts = (mappings, options.delimiter, options.encoding, options.dialect, self.append)
+        text = msgspec.json.encode(parts, order="deterministic").decode()
+        return text.replace(',"properties":[]', "")  # an import of 0.3.0 keeps its name
+
+    def refuse_doubles(self, database: Database) -> None:
+        """Raise ``FileProblem`` if files of a whole graph seem to have been imported before."""
+        exports: list[Source] = [*self.files.graphs, *(t for t in self.tables if t.is_export)]
+        if not self.append and any(has_first_nodes(database, source) for source in exports):
+            raise FileProblem(
+                "nothing was imported: the graph has the first nodes of these files already, and "
+                "the files have no keys to find them by. --append imports them once more"
+            )
+
+
+@contextmanager
+def carried_out(
+    cluster: ScriptDatabase,
+    plan: Plan,
+    show_progress: ShowProgress,
+    *,
+    skipped_max: int = SKIPPED_MAX,
+    confirm: Callable[[Plan], None] = lambda plan: None,
+    is_upload: bool = False,
+) -> Iterator[Report]:
+    """Import by a plan, or go on with it, and yield the report.
+
+    The records of the progress are deleted when the block ends: by then the user has the report.
+    ``confirm`` is called before the first write, and may raise.
+
+    Raises:
+        FileProblem: no rows were imported.
+        ImportStopped: what was imported stays, and the message says how to go on.
+    """
+    found, encoding = plan.files, plan.options.encoding
+    scripts = [ScriptRunner(cluster, path, encoding, is_upload=is_upload) for path in found.scripts]
+    for path in found.scripts:
+        check_script(path, encoding, _CHECKED_STATEMENTS)
+    paths = [path for path in found.paths if path not in found.scripts]
+    name = name_of(paths, plan.meaning)
+    if not goes_on(cluster, [name, *(script.name for script in scripts)]):
+        plan.refuse_doubles(cluster)
+    confirm(plan)
+    constrain_keys(cluster, plan.tables)
+    report = Report()
+    runs: list[Importer | ScriptRunner] = [*scripts]
+    if plan.sources:
+        with show_progress(plan.row_count) as progress:
+            shown = ", ".join(map(str, paths))[:200]
+            importer = Importer(cluster, name, shown, skipped_max=skipped_max, progress=progress)
+            report = import_rows(importer, plan.sources)
+        runs.insert(0, importer)
+    for script in scripts:
+        with show_progress(0) as progress:
+            report.statements[str(script.path)] = _run_script(script, progress)
+    try:
+        yield report
+    finally:
+        for run in runs:
+            run.forget()
+
+
+def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
+    """Whether these imports were cut off. Raises ``FileProblem`` if another one was."""
+    cut_off = unfinished(cluster)
+    if others := [files for name, files in cut_off.items() if name not in names]:
+        raise FileProblem(
+            f"an import was cut off: {'; '.join(others)}. Run its command again, or "
+            "memgraph_ha import --undo to delete what it imported, or --forget to keep that"
+        )
+    return bool(cut_off)
+
+
+def import_rows(importer: Importer, sources: Sequence[Source]) -> Report:
+    try:
+        return importer.run(sources)
+    except Neo4jError:
+        if importer.is_empty:
+            importer.forget()
+        raise
+    except (ImportStopped, FileProblem) as error:
+        if importer.is_empty:
+            importer.forget()
+            raise FileProblem(f"{error}. No rows were imported") from None
+        raise ImportStopped(
+            f"{error}. The import stopped. Run the same command again to go on, or memgraph_ha "
+            "import --undo to delete what was imported"
+        ) from None
+
+
+def _run_script(script: ScriptRunner, progress: Callable[..., None]) -> int:
+    try:
+        return script.run(progress)
+    except ImportStopped as error:
+        raise ImportStopped(
+            f"{error}\nThe script stopped; what it has committed stays. Correct it and run the "
+            "same command again to go on, or memgraph_ha import --forget to give it up"
+        ) from None

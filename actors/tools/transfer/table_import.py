@@ -1,0 +1,124 @@
+"""Imports mapped tables into a database: first constraints for their keys, then rows."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+from uuid import uuid4
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.entity_batches import Batch, Source
+from rayft.actors.tools.transfer.existing import Existing
+from rayft.actors.tools.transfer.importer import Importer, Report
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.mapping.model import TableMapping
+from rayft.actors.tools.transfer.tables.table import Table
+from rayft.graph.cypher.literals import quoted_name
+
+__all__ = ["constrain_keys", "import_tables", "sources_of", "unique_keys"]
+
+_CONSTRAINTS: Final = "SHOW CONSTRAINTS YIELD type, entityType, labelsOrTypes, properties"
+
+Key = tuple[str, tuple[str, ...]]  # a label and properties
+
+
+class _ImpliedNodes:
+    """The source of the nodes that tables' references create if they are missing."""
+
+    def __init__(self, tables: Sequence[MappedTable]) -> None:
+        self._tables = tables
+
+    def nodes(self) -> Iterator[Batch]:
+        seen: dict[tuple[str, str], int] = {}
+        for with_properties in (True, False):  # the first row with an id makes its node
+            for table in self._tables:
+                yield from table.implied_nodes(seen, with_properties)
+
+    def relationships(self) -> Iterator[Batch]:
+        return iter(())
+
+
+def import_tables(
+    database: Database,
+    tables: Sequence[tuple[Table, TableMapping]],
+    *,
+    append: bool = False,
+    existing: Existing | None = None,
+    progress: Callable[[int], None] = lambda rows: None,
+) -> Report:
+    """Import tables in one run, which cannot be resumed. If it stops, its rows so far stay.
+
+    Args:
+        append: rows without a key are new, also if the graph has their like.
+        existing: has looked up nodes for these tables before, and remembers them.
+        progress: is told the number of rows of each batch that is done.
+
+    Raises:
+        FileProblem: a mapping does not fit its table or the graph; no row was written.
+        ImportStopped: a row cannot be imported, or the cluster does not answer.
+    """
+    mapped = [MappedTable(table, mapping, append=append) for table, mapping in tables]
+    constrain_keys(database, mapped)
+    names = ", ".join(table.origin for table, _ in tables)[:200]
+    importer = Importer(
+        database, uuid4().hex, names, skipped_max=0, existing=existing, progress=progress
+    )
+    try:
+        return importer.run(sources_of(mapped))
+    except (ImportStopped, FileProblem) as error:
+        raise ImportStopped(_stopped(importer.report, error)) from None
+    finally:
+        importer.forget()
+
+
+def _stopped(report: Report, error: Exception) -> str:
+    reason = str(error)
+    for row in report.skipped:
+        reason = f"row {row.origin.line} of {row.origin.file}: {row.reason}"
+    written = report.nodes + report.relationships + report.existing
+    outcome = f"{written:,} nodes and relationships were written before that, and stay"
+    return f"{reason.rstrip('.')}. {outcome if written else 'No rows were written'}."
+
+
+def sources_of(tables: Sequence[MappedTable], others: Sequence[Source] = ()) -> list[Source]:
+    """Order the sources so that references create only the nodes that no table has."""
+    return [*tables, *others, _ImpliedNodes(tables)] if tables else [*others]
+
+
+def unique_keys(database: Database) -> list[Key]:
+    """The keys of nodes that the graph has constraints for."""
+    return [
+        (labels[0], tuple(properties))
+        for kind, entity, labels, properties in database.run(_CONSTRAINTS, {})
+        if entity == "NODE" and ("UNIQUE" in kind or "KEY" in kind)
+    ]
+
+
+def constrain_keys(database: Database, tables: Sequence[MappedTable]) -> None:
+    """Give each key a uniqueness constraint. Raises ``FileProblem`` if the graph breaks one."""
+    keys: dict[Key, None] = {}
+    for mapping in (table.mapping for table in tables):
+        if mapping.unique and mapping.labels and mapping.key_properties:
+            keys[mapping.labels[0], mapping.key_properties] = None
+        references = (*mapping.ends, *mapping.references)
+        keys.update({(one.label, one.key): None for one in references if one.create})
+    known = unique_keys(database) if keys else []
+    for label, key in (key for key in keys if key not in known):
+        properties = ", ".join(f"n.{quoted_name(name)}" for name in key)
+        pattern = f"(n:{quoted_name(label)})"
+        try:
+            database.run(
+                f"CREATE CONSTRAINT IF NOT EXISTS FOR {pattern} REQUIRE ({properties}) IS UNIQUE",
+                {},
+            )
+        except Neo4jError as error:
+            # An index on the key finds nodes as well, and is not for an import to drop. A user
+            # who may write rows may lack the right to change the schema.
+            if not (error.code or "").endswith(("IndexAlreadyExists", "Forbidden")):
+                raise FileProblem(
+                    f"{', '.join(key)} cannot be the key of :{label}: {error.message} Choose "
+                    "another key (--id, or key= in Python). No rows were imported"
+                ) from None

@@ -1,0 +1,167 @@
+"""Parquet files as tables: one file, or the parts of a data set as Spark and Arrow write them.
+
+A struct gives columns such as ``address.city``, as an object of JSON does. Folders such as
+``year=2024`` give a column, too. The metadata of pandas says what its index and periods were.
+"""
+
+from __future__ import annotations
+
+import re
+import struct
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any, Final
+from urllib.parse import unquote
+
+import numpy as np
+from neo4j.time import Duration
+
+from rayft.actors.tools.data_frames.arrow_values import array_values
+from rayft.actors.tools.data_frames.extras import MissingPackageError, needed
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.parquet_files import import_arrow
+from rayft.actors.tools.transfer.tables.table import BLOCK_ROWS, Table, table_name
+from rayft.graph.errors import GraphError
+
+__all__ = ["ParquetTable", "is_part", "parts_in"]
+
+# Where pandas keeps an index without a name: row numbers, not data.
+_PANDAS_INDEX: Final = re.compile(r"__index_level_\d+__")
+_PANDAS_PERIOD: Final = re.compile(r"period\[(.+)\]")
+# How Spark, Arrow, Dask, DuckDB and polars name the files of a data set.
+_PART: Final = re.compile(r"(part[-.]\d.*|data_\d+|0+\d{0,4}|[\da-f]{32}-\d+)\.parquet")
+_UNREADABLE: Final = (GraphError, MissingPackageError, ValueError, OverflowError)
+_NO_PARTITION: Final = ("__HIVE_DEFAULT_PARTITION__", "NULL")
+
+
+class ParquetTable(Table):
+    """A Parquet file, or the parts of a data set. Raises ``FileProblem`` if one cannot be read."""
+
+    def __init__(self, paths: Sequence[Path]) -> None:
+        self._arrow, self._parquet = import_arrow()
+        names: dict[str, None] = {}
+        count, numbers, schemas = 0, [], set()
+        self._partitions = _partitions(paths)
+        for path in paths:
+            with self._opened(path) as file:
+                fields = _flat(file.schema_arrow.empty_table()).schema
+                count += file.metadata.num_rows
+                numbers += [
+                    one.name
+                    for one in fields
+                    if _PANDAS_INDEX.fullmatch(one.name) and self._arrow.types.is_integer(one.type)
+                ]
+                if len(set(fields.names)) < len(fields):
+                    raise FileProblem(f"{path}: several columns have one name; rename all but one")
+                names |= dict.fromkeys((*_range_index(file), *fields.names))
+                schemas.add(frozenset(fields.names))
+            names |= dict.fromkeys(self._partitions[path])
+        self._names = [name for name in names if name not in numbers]
+        whole = _data_set(paths[0]) if is_part(paths[0]) else paths[0]
+        super().__init__(table_name(whole.absolute()), str(whole), self._names, count, paths)
+        if len(schemas) > 1:
+            self.notes.append("its parts have different columns, and are read as one table")
+        if numbers:
+            self.notes.append("the row numbers of pandas were left out; name the index to keep it")
+
+    @contextmanager
+    def _opened(self, path: Path) -> Iterator[Any]:
+        try:
+            with self._parquet.ParquetFile(path) as file:
+                yield file
+        except (OSError, self._arrow.ArrowException) as error:
+            raise FileProblem(f"{path} cannot be read: {error}") from None
+
+    def blocks(self) -> Iterator[Block]:
+        """Yield all rows in blocks, with their numbers in each file in place of line numbers."""
+        for path in self.paths:
+            with self._opened(path) as file:
+                done, ranges = 0, _range_index(file)
+                for batch in file.iter_batches(batch_size=BLOCK_ROWS):
+                    table = _flat(self._arrow.Table.from_batches([batch]))
+                    stop = done + table.num_rows
+                    columns = {n: [one] * len(table) for n, one in self._partitions[path].items()}
+                    columns |= {name: list(index[done:stop]) for name, index in ranges.items()}
+                    for name in table.column_names:
+                        try:
+                            columns[name] = _cells(file, name, table[name])
+                        except _UNREADABLE as error:
+                            raise FileProblem(f"{path}: column {name!r}: {error}") from None
+                    cells = [columns.get(name) or [None] * len(table) for name in self._names]
+                    yield Block(np.arange(done + 1, stop + 1), cells, file=str(path))
+                    done = stop
+
+
+def is_part(path: Path) -> bool:
+    """Whether a file is named as a part of a data set."""
+    return _PART.fullmatch(path.name) is not None
+
+
+def parts_in(folder: Path) -> list[Path]:
+    """The files of a folder that is one Parquet data set; empty for any other folder."""
+    found = []
+    for path in sorted(folder.iterdir()):
+        if path.name.startswith((".", "_")):  # checksums, and _SUCCESS
+            continue
+        some = [path] if is_part(path) else []
+        if path.is_dir():
+            some = parts_in(path) if "=" in path.name else []
+        if not some:
+            return []
+        found += some
+    return found
+
+
+def _data_set(part: Path) -> Path:
+    return next(folder for folder in part.parents if "=" not in folder.name)
+
+
+def _partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
+    """The partition columns that each file's folders name, as integers where all are such."""
+    found: dict[Path, dict[str, Any]] = {}
+    for path in paths:
+        folders = path.relative_to(_data_set(path)).parts[:-1] if is_part(path) else ()
+        pairs = (folder.partition("=") for folder in folders)
+        found[path] = {
+            n: unquote(text) if text not in _NO_PARTITION else None for n, _, text in pairs
+        }
+    for name in {name for values in found.values() for name in values}:
+        filled = [values for values in found.values() if values.get(name) is not None]
+        if all(re.fullmatch(r"0|-?[1-9]\d{0,17}", values[name]) for values in filled):
+            for values in filled:
+                values[name] = int(values[name])
+    return found
+
+
+def _flat(table: Any) -> Any:
+    while any(str(field.type).startswith("struct<") for field in table.schema):
+        table = table.flatten()
+    return table
+
+
+def _range_index(file: Any) -> dict[str, range]:
+    """The named range indexes, which pandas stores only in a Parquet file's metadata."""
+    indexes = (file.schema_arrow.pandas_metadata or {}).get("index_columns", ())
+    named = [one for one in indexes if isinstance(one, dict) and one.get("name") is not None]
+    ranges = {str(one["name"]): range(one["start"], one["stop"], one["step"]) for one in named}
+    # A program that has filtered the rows may have kept the metadata.
+    return {name: index for name, index in ranges.items() if len(index) == file.metadata.num_rows}
+
+
+def _cells(file: Any, name: str, column: Any) -> list[Any]:
+    """The values of a column, also of those types for which Arrow only has the stored bytes."""
+    cells = array_values(column)
+    if str(column.type) == "fixed_size_binary[12]":
+        kinds = {one.path: str(one.logical_type) for one in file.schema}
+        if kinds.get(name) == "Interval":
+            units = ("months", "days", "milliseconds")
+            parts = (cell and zip(units, struct.unpack("<3I", cell), strict=True) for cell in cells)
+            return [pairs and Duration(**dict(pairs)) for pairs in parts]
+    if "period" in str(column.type) or str(column.type) == "int64":
+        for one in (file.schema_arrow.pandas_metadata or {}).get("columns", ()):
+            if one["name"] == name and (found := _PANDAS_PERIOD.fullmatch(one["numpy_type"])):
+                period = needed("pandas").Period
+                return [c if c is None else str(period(ordinal=c, freq=found[1])) for c in cells]
+    return cells

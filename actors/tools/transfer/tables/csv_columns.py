@@ -1,0 +1,249 @@
+"""Columns of CSV and Parquet files: ``name:type``, as ``neo4j-admin database import`` names them.
+
+``:ID(Person)``, ``:LABEL``, ``:START_ID``, ``:END_ID``, ``:TYPE`` and ``:IGNORE`` say what a column
+is; other types are those of a property. Columns of plain files have no types: ``type_guess.py``
+finds theirs.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from types import NoneType
+from typing import Any, Final
+
+import numpy as np
+from neo4j.time import Date, DateTime, Time
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.csv_blocks import joined
+from rayft.actors.tools.transfer.tables.native_values import native_value
+from rayft.actors.tools.transfer.tables.spreadsheets import unguarded
+from rayft.actors.tools.transfer.typed_text import (
+    DEFAULT_READING,
+    TYPES,
+    Reading,
+    parse_list,
+    parse_scalar,
+    split_list,
+    text_of,
+    type_of,
+)
+from rayft.graph.values.vector import Kind, Vector
+
+__all__ = ["ESCAPED", "NATIVE", "Column", "is_type", "parse_header"]
+
+NATIVE: Final = "native"  # in place of a type: each cell stays what its file says it is
+ROLES: Final = frozenset({"ID", "LABEL", "START_ID", "END_ID", "TYPE", "IGNORE"})
+# A column without cells. It says that text in the file may have an apostrophe or backslashes more.
+ESCAPED: Final = "rayft_escaped:IGNORE"
+
+_HEADER: Final = re.compile(
+    r"(?P<name>.*?)(?::(?P<type>[A-Za-z_]\w*(?:\[\])*)(?:\((?P<space>[^()]*)\))?(?P<options>\{.*\})?)?",
+    re.DOTALL,
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Column:
+    """A column of an imported file: its property, its role and its type."""
+
+    name: str  # of the property; empty: it is none
+    role: str = ""  # of ROLES; empty: a property
+    type: str = "string"
+    space: str = ""  # of ids
+    reading: Reading = DEFAULT_READING
+    escaped: bool = False
+    exact: bool = False  # blanks around names belong to them
+    trimmed: bool = False  # blanks around a cell are dropped, and an empty cell is a missing value
+    declared: bool = False  # whether the header has named the type
+
+    @property
+    def is_list(self) -> bool:
+        """Whether each cell of the column holds a list or a vector."""
+        return self.type.endswith("[]") or self.type.startswith("vector")
+
+    def cleaned(self, cells: Sequence[Any]) -> Sequence[Any]:
+        """Return the cells trimmed as the column asks, with ``None`` for each missing value."""
+        if self.trimmed:
+            if joined(cells) is None:
+                cells = [c.strip() or None if type(c) is str else c for c in cells]
+            elif "" in (cells := list(map(str.strip, cells))):
+                cells = [cell or None for cell in cells]
+        if nulls := self.reading.nulls:
+            return [None if type(cell) is str and cell in nulls else cell for cell in cells]
+        return cells
+
+    def vector(self, cells: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
+        """Parse cells into a vector, and return it with an error message for each bad row."""
+        text = joined(cells)
+        kinds = {str} if text is not None else set(map(type, cells)) - {NoneType}
+        values: Sequence[Any]
+        if len(kinds) == 1 and self.type in _AS_THEY_ARE.get(next(iter(kinds)), ()):
+            values = cells
+        elif kinds <= {str}:
+            if self.type in ("string", NATIVE) and not self.escaped:
+                return Vector(Kind.STRING, np.array(cells, dtype=object)), {}
+            found = _plain_numbers(cells, text, self.type, self.reading)
+            if found is not None:
+                return found, {}
+            # Columns repeat their values, and most types take long to read.
+            known = {cell: self._attempt(cell) for cell in set(cells)}
+            values = [known[cell] for cell in cells]
+        else:
+            values = [self._attempt(cell) for cell in cells]
+        wrong = {row: str(v) for row, v in enumerate(values) if type(v) is ValueError}
+        if wrong:
+            values = [None if type(value) is ValueError else value for value in values]
+        try:
+            return Vector.from_values(values), wrong
+        except OverflowError:  # whole numbers of other programs, beyond 64 bits
+            large = [
+                n for n, v in enumerate(values) if type(v) is int and not -(2**63) <= v < 2**63
+            ]
+            wrong |= {row: f"{values[row]} does not fit into 64 bits" for row in large}
+            return Vector.from_values(
+                [None if n in wrong else v for n, v in enumerate(values)]
+            ), wrong
+
+    def _attempt(self, cell: Any) -> Any:
+        """Parse a cell, and return the error instead of raising it."""
+        try:
+            return None if cell is None else self.value(cell)
+        except ValueError as error:
+            return ValueError(str(error))
+
+    def value(self, cell: Any) -> Any:
+        """Parse a cell. Raises ``ValueError`` if it is not of the column's type."""
+        if not isinstance(cell, str):
+            return self._native(cell)
+        if self.is_list:
+            if self.escaped:
+                cell = unguarded(cell)
+            texts = split_list(cell, self.reading.array_delimiter, self.escaped)
+            return parse_list(texts, self.type, self.reading)
+        if self.type in ("string", NATIVE):
+            return unguarded(cell) if self.escaped else cell
+        if cell == "":
+            return None
+        is_day = self.type == "date" and len(cell) < 30
+        return (_parse_recurring if is_day else parse_scalar)(cell, self.type, self.reading)
+
+    def _native(self, cell: Any) -> Any:
+        """Convert a cell that has a type already, as those of Parquet files do."""
+        if isinstance(cell, list) and self.is_list:
+            texts = [member if isinstance(member, str) else str(member) for member in cell]
+            native = self.type in ("string[]", "long[]", "double[]", "boolean[]")
+            return cell if native else parse_list(texts, self.type, self.reading)
+        value = native_value(cell)
+        if self.type == NATIVE or self.is_list or type_of(value) == self.type:
+            return value
+        if isinstance(value, (list, bytes)):
+            raise ValueError(f"a list or byte array is no {self.type}")
+        return parse_scalar(text_of(value), self.type, replace(self.reading, decimal="."))
+
+
+_AS_THEY_ARE: Final[dict[type, tuple[str, ...]]] = {
+    int: (NATIVE, "long"),
+    float: (NATIVE, "double"),
+    bool: (NATIVE, "boolean"),
+    **dict.fromkeys((Date, DateTime, Time), (NATIVE,)),
+}
+# The same days recur in every block of a table.
+_parse_recurring: Final = lru_cache(maxsize=50_000)(parse_scalar)
+_NUMBERS: Final[dict[str, tuple[type, Kind]]] = {
+    **dict.fromkeys(("int", "long", "short", "byte", "integer"), (int, Kind.INT)),
+    **dict.fromkeys(("float", "double"), (float, Kind.FLOAT)),
+}
+
+
+def _plain_numbers(
+    cells: Sequence[Any], text: str | None, name: str, reading: Reading
+) -> Vector | None:
+    """Parse a column of plain numbers at once; ``None`` if each cell needs the full parser.
+
+    ``text`` is what ``joined`` makes of the cells.
+    """
+    if name not in _NUMBERS or reading.decimal == ",":
+        return None
+    valid = None
+    if text is None or not all(cells):
+        valid = np.fromiter(map(bool, cells), np.bool_, len(cells))
+        cells = [cell or "0" for cell in cells]
+        text = "".join(cells)
+    if "_" in text:
+        return None
+    read, kind = _NUMBERS[name]
+    try:
+        return Vector.of(kind, np.fromiter(map(read, cells), read, len(cells)), valid)
+    except (ValueError, OverflowError):
+        return None
+
+
+def parse_header(
+    cells: Sequence[str | None],
+    file: str,
+    reading: Reading,
+    *,
+    exact: bool = False,
+) -> list[Column]:
+    """Parse a header in the style of ``neo4j-admin`` into its columns.
+
+    Args:
+        exact: no blanks were added around names, as people do. So it is in files that say
+            ``ESCAPED``, too.
+
+    Raises:
+        FileProblem: a type is unknown, or two columns have one name.
+    """
+    columns, escaped = [], ESCAPED in cells
+    exact = exact or escaped
+    for cell in cells:
+        text = (cell or "") if exact else (cell or "").strip()
+        text = unguarded(text) if escaped else text
+        column = _column(text, file, reading)
+        columns.append(replace(column, escaped=escaped, exact=exact))
+    names = [column.name for column in columns if column.name and column.role != "IGNORE"]
+    twice = sorted({name for name in names if names.count(name) > 1})
+    if twice:
+        raise FileProblem(f"{file}: several columns are called {twice[0]!r}; rename all but one")
+    return columns
+
+
+def _column(text: str, file: str, reading: Reading) -> Column:
+    match = _HEADER.fullmatch(text)
+    assert match is not None, "it matches everything"
+    name, kind, space, options = match["name"], match["type"], match["space"], match["options"]
+    if kind is None:
+        return Column(text, "" if text else "IGNORE", "string", reading=reading)
+    if kind.upper() in ROLES:
+        role = kind.upper()
+        id_type = _option(options, "id-type").lower()
+        return Column(name, role, id_type or "string", space or "", reading, declared=bool(id_type))
+    base = kind.removesuffix("[]")
+    known = next((one for one in TYPES if one.lower() == base.lower()), None)
+    if known is None:
+        if " " in text or not name:  # "Time: start" is a name
+            return Column(text, "", "string", reading=reading)
+        raise FileProblem(
+            f"{file}: the type {kind!r} of column {text!r} is unknown; known are "
+            f"{', '.join(sorted(TYPES))}, and these with [] for lists"
+        )
+    zone = _option(options, "timezone")
+    if zone:
+        reading = replace(reading, timezone=zone)
+    suffix = kind[len(base) :]
+    kind = known + suffix + (options or "" if known == "vector" else "")
+    return Column(name, "", kind, reading=reading, declared=True)
+
+
+def is_type(text: str) -> bool:
+    """Whether ``text`` names a type that a column of a header can have."""
+    return text == NATIVE or text.partition("{")[0].removesuffix("[]") in TYPES
+
+
+def _option(options: str | None, name: str) -> str:
+    match = re.search(rf"{name}\s*:\s*([^,}}]+)", options or "")
+    return match[1].strip() if match else ""

@@ -1,0 +1,158 @@
+r"""How a CSV file protects delimiters and line ends within its cells, and how that is found out.
+
+    csv      quotes around a cell, and "" for a quote in it (RFC 4180)
+    mysql    quotes around a cell, and \" and \\ in it: MySQL's INTO OUTFILE, Spark
+    text     no quotes, but \t, \n and \\: PostgreSQL's COPY, mysql --batch
+    plain    neither: a quote is a character like any other
+
+There is one reader, that of RFC 4180. For the other dialects, what it would misread is replaced by
+noncharacters, which Unicode reserves for such use, and put back in the cells.
+"""
+
+from __future__ import annotations
+
+import io
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import IO, Any, Final, cast
+
+from rayft.actors.tools.transfer.tables.csv_blocks import BLOCK_CHARS, Block, read_blocks
+from rayft.actors.tools.transfer.tables.csv_records import BadRecord
+from rayft.actors.tools.transfer.text_files import TextFile
+
+__all__ = ["DIALECTS", "NULL_CELL", "Dialect", "find_dialect"]
+
+NULL_CELL: Final = "\\N"
+
+_ESCAPE: Final = re.compile(r"\\(.)", re.DOTALL)
+_LETTERS: Final = dict(zip("0bfnrtvZ", "\0\b\f\n\r\t\v\x1a", strict=True))
+_ESCAPABLE: Final = frozenset({*_LETTERS, *"N\\\"'\r\n"})
+_OTHERWISE: Final = "; --dialect says otherwise"
+_STAND_INS: Final = "\ufdd0\ufdd1\ufdd2\ufdd3"
+
+
+@dataclass(frozen=True, slots=True)
+class Dialect:
+    name: str
+    has_quotes: bool
+    has_escapes: bool
+    note: str  # for a user who has not named the dialect
+
+    def open(self, file: TextFile, delimiter: str) -> IO[str]:
+        """Open a file of this dialect as text that the reader of RFC 4180 can parse."""
+        if self.has_quotes and not self.has_escapes:
+            return file.open()
+        return cast(IO[str], _Masked(file.open(), self, delimiter))
+
+    def blocks(self, file: TextFile, delimiter: str, width: int) -> Iterator[Block]:
+        """Yield a file's records in blocks. Raises ``BadRecord`` if a quote is never closed."""
+        with self.open(file, delimiter) as text:
+            for block in read_blocks(text, delimiter, width):
+                if isinstance(text, _Masked):
+                    block.columns = [text.restored(cells) for cells in block.columns]
+                yield block
+
+
+_CSV: Final = Dialect("csv", True, False, "")
+_MYSQL: Final = Dialect("mysql", True, True, f"a backslash is an escape{_OTHERWISE}")
+_TEXT: Final = Dialect("text", False, True, f"a backslash is an escape, a quote text{_OTHERWISE}")
+_PLAIN: Final = Dialect("plain", False, False, f"quotes are part of the text{_OTHERWISE}")
+DIALECTS: Final = {dialect.name: dialect for dialect in (_CSV, _MYSQL, _TEXT, _PLAIN)}
+
+
+class _Masked(io.TextIOBase):
+    """CSV text in which stand-ins replace the quotes, delimiters and line ends of cells."""
+
+    def __init__(self, text: IO[str], dialect: Dialect, delimiter: str) -> None:
+        self._text = text
+        self._dialect = dialect
+        masked = f'"\r\n{delimiter}'
+        stand_ins = dict(zip(masked, _STAND_INS, strict=True))
+        self._escaped = {letter: stand_ins.get(one, one) for letter, one in _LETTERS.items()}
+        self._escaped |= {**stand_ins, "N": NULL_CELL}
+        self._originals = str.maketrans(_STAND_INS, masked)
+
+    def read(self, size: int | None = -1) -> str:
+        """Read at least ``size`` characters, up to the end of a line."""
+        return self._completed(self._text.read(-1 if size is None else size))
+
+    def readline(self, size: int | None = -1) -> str:  # type: ignore[override]
+        return self._completed("")
+
+    def _completed(self, beginning: str) -> str:
+        lines = [beginning + self._text.readline()]
+        while self._dialect.has_escapes and _ends_in_escape(lines[-1]):
+            lines.append(self._text.readline())
+        text = "".join(lines)
+        if self._dialect.has_escapes:
+            text = _ESCAPE.sub(lambda found: self._escaped.get(found[1], found[1]), text)
+        return text if self._dialect.has_quotes else text.replace('"', _STAND_INS[0])
+
+    def restored(self, cells: Any) -> Any:
+        """Replace the stand-ins in cells by their original characters."""
+        text = "".join(filter(None, cells))
+        if not any(one in text for one in _STAND_INS):
+            return cells
+        return [cell and cell.translate(self._originals) for cell in cells]
+
+    def close(self) -> None:
+        self._text.close()
+        super().close()
+
+
+def _ends_in_escape(line: str) -> bool:
+    return line.endswith("\\\n") and (len(line) - 1 - len(line[:-1].rstrip("\\"))) % 2 == 1
+
+
+def find_dialect(file: TextFile, delimiter: str, width: int, is_header_quoted: bool) -> Dialect:
+    r"""Guess a CSV file's dialect, by its signs or by which one breaks fewer records.
+
+    The sign of escapes is ``\N`` for null, in a file whose other backslashes can all be escapes.
+    """
+    escaped, has_nulls = _backslashes(file, delimiter)
+    can_escape = bool(escaped - {"N"}) and escaped <= _ESCAPABLE | {delimiter}
+    quoted, unquoted = (_MYSQL, _TEXT) if can_escape and has_nulls else (_CSV, _PLAIN)
+    candidates = [quoted, _CSV] + [_MYSQL] * (can_escape and '"' in escaped)
+    if not file.quotes:
+        candidates = [_TEXT if quoted is _MYSQL else _CSV]
+    elif delimiter in "\t|" and not is_header_quoted and width > 1:
+        # Where both fit, PostgreSQL's text format is likelier than quotes beside its nulls.
+        candidates.insert(0 if has_nulls and delimiter == "\t" else len(candidates), unquoted)
+    best, fewest = candidates[0], 2**63
+    for dialect in dict.fromkeys(candidates) if len(set(candidates)) > 1 else ():
+        if fewest and (faults := _faults(dialect, file, delimiter, width)) < fewest:
+            best, fewest = dialect, faults
+    if can_escape and delimiter == "\t" and not best.has_escapes:
+        return replace(best, note=r"\n and the like stay two characters; --dialect text reads them")
+    return best
+
+
+def _backslashes(file: TextFile, delimiter: str) -> tuple[set[str], bool]:
+    r"""Find the characters that follow a backslash in a file, and whether a cell is ``\N``."""
+    escaped: set[str] = set()
+    has_nulls = False
+    null = re.compile(rf"\\N(?<![^\n{re.escape(delimiter)}]\\N)(?![^\r\n{re.escape(delimiter)}])")
+    with file.open() as lines:
+        while text := lines.read(BLOCK_CHARS) + lines.readline():
+            if "\\" in text:
+                escaped.update(_ESCAPE.findall(text))
+                has_nulls = has_nulls or null.search(text) is not None
+    return escaped, has_nulls
+
+
+def _faults(dialect: Dialect, file: TextFile, delimiter: str, width: int) -> int:
+    """Count the records that a dialect reads as broken, short, or swallowed by a quote."""
+    count = 0
+    if not dialect.has_quotes:
+        with dialect.open(file, delimiter) as lines:
+            return sum(line.count(delimiter) != width - 1 for line in lines if line.strip())
+    try:
+        for block in dialect.blocks(file, delimiter, width):
+            count += len(block.broken)
+            if delimiter != "," and not dialect.has_escapes:  # prose has commas and line ends
+                spanning = (c for cells in block.columns for c in cells if c and "\n" in c)
+                count += sum(cell.count(delimiter) >= width - 1 for cell in spanning)
+    except BadRecord:
+        return 2**62
+    return count

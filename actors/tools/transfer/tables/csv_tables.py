@@ -1,0 +1,129 @@
+"""CSV files as a table.
+
+A group of files has one header: the first line of its first file, or a file of its own.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.csv_blocks import Block, take_records
+from rayft.actors.tools.transfer.tables.csv_dialects import (
+    DIALECTS,
+    NULL_CELL,
+    Dialect,
+    find_dialect,
+)
+from rayft.actors.tools.transfer.tables.csv_records import BadRecord, find_layout, records
+from rayft.actors.tools.transfer.tables.table import Table, table_name
+from rayft.actors.tools.transfer.tables.type_guess import ZERO_DATES
+from rayft.actors.tools.transfer.text_files import TextFile
+
+__all__ = ["CsvTable"]
+
+_SAMPLE_LINES: Final = 200
+_LAST_LINE: Final = re.compile(r"\(\d+ rows?( affected)?\)|```")  # of psql, sqlcmd and Markdown
+
+
+class CsvTable(Table):
+    """One CSV file or a group of them as a table. Settings that are left empty are guessed.
+
+    Raises:
+        FileProblem: a file cannot be read.
+    """
+
+    is_text = is_typed_in = True
+    is_counted = False
+
+    def __init__(
+        self, paths: Sequence[Path], delimiter: str = "", encoding: str = "", dialect: str = ""
+    ) -> None:
+        self._files = [TextFile(path, encoding) for path in paths]
+        with self._files[0].open() as text:
+            sample = list(islice(text, _SAMPLE_LINES))
+        self._layout = layout = find_layout(sample, delimiter)
+        if not layout.header:
+            raise FileProblem(f"{paths[0]} is empty: it has no header")
+        if not delimiter and len(layout.header) == 1 and _has_blank_delimiter(sample):
+            raise FileProblem(
+                f"{paths[0]} seems to have blanks between its cells: add --delimiter ' ', or "
+                "--delimiter , if it has one column"
+            )
+        dialect = dialect or ("csv" if layout.has_graph_header else "")
+        is_quoted = sample[layout.header_line - 1].lstrip().startswith('"')
+        self._dialects = [
+            DIALECTS.get(dialect)
+            or find_dialect(file, layout.delimiter, len(layout.header), is_quoted)
+            for file in self._files
+        ]
+        for file, found in zip(self._files, self._dialects, strict=True):
+            if file.quotes % 2 and found.has_quotes:
+                _find_open_quote(file, found, layout.delimiter)
+        lines = max(sum(file.lines - 1 for file in self._files) - self._layout.header_line, 0)
+        super().__init__(table_name(paths[0]), str(paths[0]), self._layout.header, lines, paths)
+        self.notes += layout.notes
+        if not dialect:
+            self.notes += filter(None, dict.fromkeys(found.note for found in self._dialects))
+        if all(found.name == "text" for found in self._dialects):
+            self.null_marks = frozenset() if dialect else ZERO_DATES | {NULL_CELL}
+        # Spreadsheets write semicolons where the comma is the decimal separator.
+        self.decimal_is_unknown = self._layout.delimiter == ";"
+
+    def blocks(self) -> Iterator[Block]:
+        for file, dialect in zip(self._files, self._dialects, strict=True):
+            try:
+                yield from self._blocks(file, dialect)
+            except BadRecord as error:
+                raise FileProblem(f"{file.path}:{error.line}: {error}") from None
+
+    def _blocks(self, file: TextFile, dialect: Dialect) -> Iterator[Block]:
+        """Yield the records of one file below its header, in blocks."""
+        header_line = self._layout.header_line if file is self._files[0] else 0
+        header = self.raw_header
+        for block in dialect.blocks(file, self._layout.delimiter, len(header)):
+            # Files that belong together may each have the header.
+            if header[0] in block.columns[0] or (block.lines[:1] <= header_line).any():
+                rows = zip(block.lines.tolist(), *block.columns, strict=True)
+                kept = [row[0] > header_line and [*row[1:]] != header for row in rows]
+                block = take_records(block, kept)
+            if not self._layout.has_graph_header:
+                block = _without_frame(block, header_line, file.lines)
+            block.broken = [(line, why) for line, why in block.broken if line > header_line]
+            block.file = str(file.path)
+            if len(block.lines) or block.broken:
+                yield block
+
+
+def _without_frame(block: Block, header_line: int, line_count: int) -> Block:
+    """Drop the rule below the header and the row count that database shells print."""
+    count = len(block.lines)
+    kept = [True] * count
+    for row in {0, count - 1} if count else ():
+        line, text = block.lines[row], "".join(cells[row] or "" for cells in block.columns).strip()
+        is_rule = line == header_line + 1 and not text.strip("-+ ")
+        is_rule = is_rule and any("--" in (cells[row] or "") for cells in block.columns)
+        kept[row] = not (is_rule or (line >= line_count - 3 and _LAST_LINE.fullmatch(text)))
+    return block if all(kept) else take_records(block, kept)
+
+
+def _has_blank_delimiter(sample: Sequence[str]) -> bool:
+    """Whether all lines have equally many words, and end in a number, as edge lists do."""
+    rows = [line.split() for line in sample if line.strip() and not line.startswith("#")]
+    widths = set(map(len, rows))
+    are_numbers = all(re.fullmatch(r"-?[\d.]+", row[-1]) for row in rows[1:])
+    return len(rows) > 1 and len(widths) == 1 and min(widths) > 1 and are_numbers
+
+
+def _find_open_quote(file: TextFile, dialect: Dialect, delimiter: str) -> None:
+    """Refuse a file with an unclosed quote, which would make all the rest one cell."""
+    with dialect.open(file, delimiter) as lines:
+        try:
+            for _ in records(lines, delimiter):
+                pass
+        except BadRecord as error:
+            raise FileProblem(f"{file.path}:{error.line}: {error}") from None

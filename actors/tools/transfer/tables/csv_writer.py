@@ -1,0 +1,160 @@
+"""A whole graph as a folder of CSV files that ``neo4j-admin database import`` reads, and ours.
+
+Nodes with the same labels are in one file, relationships of one type in another. The graph is read
+once, so the columns of a file are complete only at its end: its header is a file of its own. Where
+a property has several types, each has a file, because a column has one type.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import OrderedDict
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import IO, Any, Final
+
+from rayft.actors.tools.transfer.tables.csv_columns import ESCAPED
+from rayft.actors.tools.transfer.tables.spreadsheets import guarded
+from rayft.actors.tools.transfer.typed_lists import list_text
+from rayft.actors.tools.transfer.typed_text import text_of, type_of
+
+__all__ = ["HEADER_END", "SCHEMA_FILE", "CsvWriter", "new_path"]
+
+HEADER_END: Final = ".header.csv"
+OPEN_FILES_MAX: Final = 100
+ARGUMENTS_FILE: Final = "neo4j-admin.args"
+SCHEMA_FILE: Final = "schema.cypher"
+
+
+def new_path(folder: Path, key: Sequence[str], number: int, ending: str) -> Path:
+    """A unique path in an export's folder for the entities with this key."""
+    name = re.sub(r"[^\w-]+", "_", "-".join(key))[:80]
+    return folder / f"{name}-{number}.{ending}"
+
+
+class _Table:
+    """One CSV file of an export, with the columns seen so far."""
+
+    def __init__(self, path: Path, beginning: Sequence[str]) -> None:
+        self.path = path
+        self.beginning = list(beginning)
+        self.types: dict[str, str] = {}  # of properties, in the order of the columns
+        self.places: dict[str, int] = {}  # of properties, among those columns
+        self.escaped = False
+
+    def takes(self, types: Mapping[str, str]) -> bool:
+        """Whether this file can take properties of these types without a conflict."""
+        return all(_fit(self.types.get(name, kind), kind) for name, kind in types.items())
+
+    def header(self, raw: bool) -> str:
+        names = [f"{name}:{'string[]' if t == '[]' else t}" for name, t in self.types.items()]
+        if not raw:
+            self.escaped |= names != [guarded(name.strip()) for name in names]
+            names = [guarded(name) for name in names]
+        cells = [*self.beginning, *names, *([ESCAPED] if self.escaped else [])]
+        return ",".join(_quoted(cell) if set(cell) & set('",\n\r') else cell for cell in cells)
+
+
+def _fit(one: str, other: str) -> bool:
+    """Whether a column can have both types: a list without members fits every list."""
+    if "[]" in (one, other):
+        return all(kind.endswith("[]") and kind != "byte[]" for kind in (one, other))
+    return one == other
+
+
+def _quoted(text: str) -> str:
+    return '"' + text.replace('"', '""') + '"'
+
+
+class CsvWriter:
+    """Writes a graph as CSV files. With ``raw``, text that looks like a formula is not guarded."""
+
+    def __init__(self, folder: Path, *, raw: bool = False) -> None:
+        self._folder = folder
+        self._raw = raw
+        self._tables: dict[tuple[str, ...], list[_Table]] = {}
+        self._table_count = 0
+        self._open: OrderedDict[Path, IO[str]] = OrderedDict()
+        folder.mkdir(parents=True, exist_ok=True)
+
+    def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> None:
+        self._write(("nodes", *labels), (":ID", ":LABEL"), str(key), list(labels), properties)
+
+    def relationship(self, start: int, end: int, kind: str, properties: Mapping[str, Any]) -> None:
+        beginning = (":START_ID", ":END_ID", ":TYPE")
+        self._write(("relationships", kind), beginning, f"{start},{end}", kind, properties)
+
+    def finish(self) -> Sequence[str]:
+        """Write the headers, and a file of arguments for ``neo4j-admin``."""
+        for file in self._open.values():
+            file.close()
+        arguments, escaped = [], False
+        for key, tables in self._tables.items():
+            for table in tables:
+                header = table.path.with_name(table.path.stem + HEADER_END)
+                header.write_text(table.header(self._raw) + "\n", "utf-8")
+                arguments.append(f"--{key[0]}=./{header.name},./{table.path.name}")
+                escaped |= table.escaped
+        arguments.append("--multiline-fields=true")
+        (self._folder / ARGUMENTS_FILE).write_text("\n".join(arguments) + "\n", "utf-8")
+        if not escaped:
+            return []
+        return [
+            "some text would be a formula in a spreadsheet, or has a delimiter in a list. It was "
+            "marked with ' or \\, which memgraph_ha import undoes. Neo4j does not: use --raw for it"
+        ]
+
+    def _write(
+        self,
+        key: tuple[str, ...],
+        beginning: Sequence[str],
+        ids: str,
+        names: Any,
+        properties: Mapping[str, Any],
+    ) -> None:
+        types = {name: type_of(value) for name, value in properties.items()}
+        table = self._table(key, beginning, types)
+        for name, kind in types.items():
+            if table.types.get(name, "[]") == "[]":
+                table.types[name] = kind
+                table.places.setdefault(name, len(table.places))
+        if not self._raw and any(name != name.strip() for name in key[1:]):
+            table.escaped = True  # so that an import leaves the blanks
+        texts, last = [ids, ",", self._cell(names, table)], -1
+        for place, value in sorted([(table.places[name], v) for name, v in properties.items()]):
+            texts += "," * (place - last), "" if value is None else self._cell(value, table)
+            last = place
+        texts += "," * (len(table.places) - 1 - last), "\n"
+        self._file(table.path).write("".join(texts))
+
+    def _cell(self, value: Any, table: _Table) -> str:
+        if isinstance(value, (int, float)):
+            return text_of(value)
+        text, escaped = list_text(value, self._raw)
+        if isinstance(value, (str, list)) and not self._raw:
+            safe = guarded(text)
+            escaped |= safe != text
+            text = safe
+        table.escaped |= escaped
+        return _quoted(text)
+
+    def _table(
+        self, key: tuple[str, ...], beginning: Sequence[str], types: Mapping[str, str]
+    ) -> _Table:
+        tables = self._tables.setdefault(key, [])
+        for table in tables:
+            if table.takes(types):
+                return table
+        self._table_count += 1
+        tables.append(_Table(new_path(self._folder, key, self._table_count, "csv"), beginning))
+        return tables[-1]
+
+    def _file(self, path: Path) -> IO[str]:
+        """Return the open file for ``path``, closing another one if too many are open."""
+        file = self._open.pop(path, None)
+        if file is None:
+            if len(self._open) >= OPEN_FILES_MAX:
+                self._open.popitem(last=False)[1].close()
+            file = path.open("a", encoding="utf-8", newline="")
+        self._open[path] = file
+        return file

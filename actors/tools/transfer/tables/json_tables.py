@@ -1,0 +1,153 @@
+"""JSON and JSON Lines as tables: each object is a row.
+
+An object within a row gives columns such as ``address.city``. A document is a list of rows, or an
+object whose members are such lists, one for each table. A document is read whole, JSON Lines line
+by line.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from functools import partial
+from pathlib import Path
+from typing import Any, Final
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.table import Table, blocks_of, table_name
+from rayft.actors.tools.transfer.text_files import TextFile
+
+__all__ = ["first_object", "json_tables"]
+
+# More columns mean that the members of an object are data, such as ids, and not names.
+COLUMNS_MAX: Final = 2_000
+
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+_WRAPPERS: Final[dict[str, Callable[[str], Any]]] = {
+    **dict.fromkeys(("$oid", "$date"), str),
+    **dict.fromkeys(("$numberInt", "$numberLong"), int),
+    **dict.fromkeys(("$numberDouble", "$numberDecimal"), float),
+}
+
+Rows = Callable[[], Iterable[tuple[int, Any]]]
+
+
+class _JsonTable(Table):
+    """A table of JSON objects, each numbered by its line or its place in a list."""
+
+    def __init__(self, name: str, origin: str, path: Path, rows: Rows) -> None:
+        self._rows = rows
+        names: dict[str, None] = {}
+        count = 0
+        for _, row in rows():
+            count += 1
+            if isinstance(row, dict):
+                names.update(dict.fromkeys(_flat(row)))
+            if len(names) > COLUMNS_MAX:
+                raise FileProblem(f"{origin} is no table: it has over {COLUMNS_MAX:,} columns")
+        if not names:
+            raise FileProblem(f"{origin} is no table: it needs an object for each row")
+        self._names = list(names)
+        super().__init__(name, origin, self._names, count, [path])
+
+    def blocks(self) -> Iterator[Block]:
+        return blocks_of(((line, self._cells(row)) for line, row in self._rows()), len(self._names))
+
+    def _cells(self, row: Any) -> list[Any] | str:
+        if isinstance(row, ValueError):
+            return f"this line is not JSON: {row}"
+        if not isinstance(row, dict):
+            return "this row is no object of JSON"
+        return list(map(_flat(row).get, self._names))
+
+
+def json_tables(file: TextFile) -> list[Table]:
+    """Read the tables of a JSON or JSON Lines file. Raises ``FileProblem`` if it has none."""
+    path, name = file.path, table_name(file.path)
+    filled = (row for _, row in _lines(file))
+    if isinstance(next(filled, None), dict) and next(filled, None) is not None:
+        return [_JsonTable(name, str(path), path, partial(_lines, file))]
+    with file.open() as text:
+        try:
+            document = json.load(text)
+        except (ValueError, RecursionError) as error:
+            raise FileProblem(f"{path} is neither JSON nor JSON Lines: {error}") from None
+    document = _from_split(document)
+    members = document.items() if isinstance(document, dict) else ()
+    lists = {key: rows for key, rows in members if _is_rows(rows)}
+    if not lists or path.name.lower().removesuffix(".gz").endswith(("jsonl", "ndjson")):
+        if isinstance(document, dict) and all(isinstance(row, dict) for row in document.values()):
+            raise FileProblem(f"{path} is no table: write its rows as a list of objects")
+        rows = document if isinstance(document, list) else [document]
+        return [_JsonTable(name, str(path), path, partial(enumerate, rows, 1))]
+    tables: list[Table] = []
+    for key, rows in lists.items():
+        is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
+        numbered = partial(enumerate, rows, 1)
+        tables.append(_JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered))
+        tables[-1].part = key
+    if others := [key for key in document if key not in lists]:
+        tables[0].notes.append(f"{', '.join(others)} beside it are no tables, and were left out")
+    return tables
+
+
+def first_object(file: TextFile) -> dict[str, Any]:
+    """The JSON object on a file's first line, or an empty one if there is none."""
+    row = next((row for _, row in _lines(file)), None)
+    return row if isinstance(row, dict) else {}
+
+
+def _from_split(document: Any) -> Any:
+    """The rows of ``{"columns": [...], "data": [[...]]}``, as pandas writes; else the document."""
+    if not isinstance(document, dict) or not {"columns", "data"} <= document.keys():
+        return document
+    names, rows, index = document["columns"], document["data"], document.get("index")
+    if not (isinstance(names, list) and isinstance(rows, list)) or not all(
+        isinstance(row, list) and len(row) == len(names) for row in rows
+    ):
+        return document
+    found = [dict(zip(map(str, names), row, strict=True)) for row in rows]
+    if isinstance(index, list) and index != list(range(len(rows))):
+        found = [{"index": name, **row} for name, row in zip(index, found, strict=False)]
+    return found
+
+
+def _is_rows(value: Any) -> bool:
+    return isinstance(value, list) and bool(value) and isinstance(value[0], dict)
+
+
+def _lines(file: TextFile) -> Iterator[tuple[int, Any]]:
+    with file.open() as lines:
+        for number, line in enumerate(lines, 1):
+            if line.strip():
+                try:
+                    yield number, json.loads(line)
+                except (ValueError, RecursionError) as error:
+                    yield number, ValueError(str(error))
+
+
+def _flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
+    found: dict[str, Any] = {}
+    for name, value in row.items():
+        if isinstance(value, dict) and isinstance(value := _unwrapped(value), dict):
+            found.update(_flat(value, f"{prefix}{name}."))
+        else:
+            found[prefix + name] = value
+    return found
+
+
+def _unwrapped(value: dict[str, Any]) -> Any:
+    """The value in a wrapper of MongoDB's Extended JSON, such as ``{"$oid": "65a1"}``."""
+    if len(value) != 1:
+        return value
+    ((name, inner),) = value.items()
+    with suppress(ValueError, TypeError, OverflowError):
+        if name == "$date" and not isinstance(inner, str):  # milliseconds, before 1970
+            count = _unwrapped(inner) if isinstance(inner, dict) else inner
+            return (_EPOCH + timedelta(milliseconds=count)).isoformat()
+        if name in _WRAPPERS and isinstance(inner, str):
+            return _WRAPPERS[name](inner)
+    return value

@@ -1,0 +1,177 @@
+"""Whole graphs as Parquet files. ``arrow_tables.py`` reads them.
+
+Columns have the names that CSV files for ``neo4j-admin`` have, ``born:date``. Text, numbers, truth
+values and lists of these are as Parquet has them. Other values of a graph are text, so they come
+back exactly.
+
+All of this needs the package ``pyarrow``, which is imported when it is used.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from io import BytesIO
+from pathlib import Path
+from types import ModuleType
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.driver_values import is_vector
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.csv_writer import new_path
+from rayft.actors.tools.transfer.typed_lists import member_texts
+from rayft.actors.tools.transfer.typed_text import text_of, type_of
+
+__all__ = ["ROWS", "ParquetWriter", "import_arrow"]
+
+ROWS: Final = 10_000  # written together
+WAITING_MAX: Final = 100_000  # rows of all files that wait for that
+_IDS: Final = (":ID", ":LABEL", ":START_ID", ":END_ID", ":TYPE")
+_NATIVE: Final = ("string", "long", "double", "boolean", "")
+_LONG_VECTOR: Final = "vector{type:INTEGER}"  # doubles hold the coordinates of all other vectors
+
+
+def import_arrow() -> tuple[ModuleType, ModuleType]:
+    """The modules ``pyarrow`` and ``pyarrow.parquet``. Raises ``FileProblem`` without them."""
+    try:
+        import pyarrow
+        import pyarrow.parquet
+    except ImportError:
+        raise FileProblem("Parquet files need the package pyarrow: pip install pyarrow") from None
+    return pyarrow, pyarrow.parquet
+
+
+class _File:
+    """One Parquet file of an export. Its columns are fixed when its first rows are written."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.types: dict[str, str] = {}
+        self.rows: list[dict[str, Any]] = []
+        self.writer: Any = None
+        self.schema: Any = None
+        self.buffer = BytesIO()  # of the writer: a process cannot keep thousands of files open
+
+    def flush(self) -> None:
+        with self.path.open("ab") as file:
+            file.write(self.buffer.getvalue())
+        self.buffer.seek(0)
+        self.buffer.truncate()
+
+    def takes(self, types: Mapping[str, str]) -> bool:
+        if self.writer is not None and not types.keys() <= self.types.keys():
+            return False
+        return all(self.types.get(name, kind) == kind for name, kind in types.items())
+
+
+class ParquetWriter:
+    """Writes a graph as Parquet files: one for each set of labels, and one for each type."""
+
+    def __init__(self, folder: Path) -> None:
+        self._arrow, self._parquet = import_arrow()
+        self._folder = folder
+        self._files: dict[tuple[str, ...], list[_File]] = {}
+        self._all: list[_File] = []
+        self._waiting = 0
+        folder.mkdir(parents=True, exist_ok=True)
+
+    def node(self, key: int, labels: Sequence[str], properties: Mapping[str, Any]) -> None:
+        ids = {":ID": key, ":LABEL": list(labels)}
+        self._add(("nodes", *labels), ids, properties)
+
+    def relationship(self, start: int, end: int, kind: str, properties: Mapping[str, Any]) -> None:
+        ids = {":START_ID": start, ":END_ID": end, ":TYPE": kind}
+        self._add(("relationships", kind), ids, properties)
+
+    def finish(self) -> Sequence[str]:
+        for file in self._all:
+            self._write(file)
+            file.writer.close()
+            file.flush()
+        return []
+
+    def _add(
+        self, key: tuple[str, ...], ids: dict[str, Any], properties: Mapping[str, Any]
+    ) -> None:
+        types = {name: type_of(value) for name, value in properties.items()}
+        files = self._files.setdefault(key, [])
+        file = next((one for one in files if one.takes(types)), None)
+        if file is None:
+            file = _File(new_path(self._folder, key, len(self._all) + 1, "parquet"))
+            files.append(file)
+            self._all.append(file)
+        file.types.update(types)
+        cells = {_column(n, types[n]): _cell(v, types[n]) for n, v in properties.items()}
+        file.rows.append({**ids, **cells})
+        self._waiting += 1
+        if len(file.rows) >= ROWS:
+            self._write(file)
+        elif self._waiting >= WAITING_MAX:
+            for one in self._all:
+                self._write(one)
+
+    def _write(self, file: _File) -> None:
+        if file.writer is None:
+            file.schema = self._schema(file)
+            file.path.write_bytes(b"")
+            file.writer = self._parquet.ParquetWriter(file.buffer, file.schema)
+        if file.rows:
+            file.writer.write_table(self._table(file))
+            file.flush()
+        self._waiting -= len(file.rows)
+        file.rows = []
+
+    def _table(self, file: _File) -> Any:
+        """The waiting rows as a table. No row is asked for a column that it lacks."""
+        cells: dict[str, tuple[list[int], list[Any]]] = {n: ([], []) for n in file.schema.names}
+        for number, row in enumerate(file.rows):
+            for name, value in row.items():
+                numbers, values = cells[name]
+                numbers.append(number)
+                values.append(value)
+        arrow, columns = self._arrow, []
+        for field in file.schema:
+            numbers, values = cells[field.name]
+            places = np.full(len(file.rows), len(values))
+            places[numbers] = np.arange(len(values))
+            columns.append(arrow.array([*values, None], field.type).take(places))
+        return arrow.Table.from_arrays(columns, schema=file.schema)
+
+    def _schema(self, file: _File) -> Any:
+        arrow = self._arrow
+        text, whole = arrow.string(), arrow.int64()
+        ids = {":ID": whole, ":LABEL": arrow.list_(text), ":START_ID": whole, ":END_ID": whole}
+        fields: list[tuple[str, Any]] = [
+            (name, ids.get(name, text)) for name in _IDS if name in file.rows[0]
+        ]
+        natives = {"string": text, "long": whole, "double": arrow.float64()}
+        natives["boolean"] = arrow.bool_()
+        for name, kind in file.types.items():
+            if kind == "byte[]":
+                found = arrow.binary()
+            elif kind.startswith("vector"):
+                found = arrow.list_(whole if kind == _LONG_VECTOR else arrow.float64())
+            elif kind.endswith("[]"):
+                found = arrow.list_(natives.get(kind.removesuffix("[]"), text))
+            else:
+                found = natives.get(kind, text)
+            fields.append((_column(name, kind), found))
+        return arrow.schema(fields)
+
+
+def _column(name: str, kind: str) -> str:
+    return f"{name}:{'string[]' if kind == '[]' else kind}"
+
+
+def _cell(value: Any, kind: str) -> Any:
+    """Convert a value for a Parquet column: it stays, or becomes text or a list of texts."""
+    if kind.removesuffix("[]") in _NATIVE or isinstance(value, bytes):
+        return value
+    if is_vector(value):
+        return list(map(int if kind == _LONG_VECTOR else float, value.to_native()))
+    texts = member_texts(value)
+    if texts is None:
+        return text_of(value)
+    return [text if isinstance(text, str) else json.dumps(text) for text in texts]

@@ -1,0 +1,99 @@
+"""The rows of a query as a Parquet file with Parquet's own types, for other programs.
+
+A Parquet file has one schema, and the last row may still widen it: a Float follows Integers, a node
+has one more property. So the rows first go to a temporary file, in batches that each have their own
+types. Then every batch is cast to the types that hold all rows (``data_frames/arrow_types.py``).
+"""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Iterable, Sequence
+from itertools import islice
+from pathlib import Path
+from typing import IO, Any
+
+from neo4j.time import Date, DateTime, Time
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.json_values import json_value
+from rayft.actors.tools.transfer.tables.parquet_files import ROWS, import_arrow
+
+__all__ = ["write_parquet_rows"]
+
+
+def write_parquet_rows(path: Path, columns: Sequence[str], rows: Iterable[Sequence[Any]]) -> int:
+    """Write the rows of a query as Parquet, and return their number.
+
+    Raises:
+        FileProblem: a column has values that no one type holds unchanged.
+    """
+    arrow, parquet = import_arrow()
+    with tempfile.TemporaryFile(dir=path.parent) as spool:
+        schema, sizes = _spool(spool, columns, rows)
+        spool.seek(0)
+        count = 0
+        with parquet.ParquetWriter(path, schema) as writer:
+            for size in sizes:
+                batch = arrow.ipc.open_stream(spool.read(size)).read_next_batch()
+                arrays = [_cast(*pair) for pair in zip(batch.columns, schema.types, strict=True)]
+                writer.write_batch(arrow.record_batch(arrays, schema=schema))
+                count += batch.num_rows
+    return count
+
+
+def _spool(
+    spool: IO[bytes], names: Sequence[str], rows: Iterable[Sequence[Any]]
+) -> tuple[Any, list[int]]:
+    """Write batches of rows, and return the schema that holds them all and their sizes."""
+    from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
+    from rayft.actors.tools.data_frames.arrow_types import mixed_paths, storage_type
+
+    arrow, _ = import_arrow()
+    columns, sizes = ArrowColumns(names), []
+    plain = ([_plain(value) for value in row] for row in rows)
+    while batch := list(islice(plain, ROWS)):
+        columns.add_rows(batch)
+        for name, kind in zip(names, columns.types, strict=True):
+            if mixed := mixed_paths(kind, name):
+                raise FileProblem(
+                    f"{mixed[0]} has values of several types, which one column of Parquet cannot "
+                    "hold unchanged. Convert them in the query, as by toString(), or use --format "
+                    "jsonl"
+                )
+        table, start = columns.take_table(), spool.tell()
+        options = arrow.ipc.IpcWriteOptions(compression="lz4")
+        with arrow.ipc.new_stream(spool, table.schema, options=options) as stream:
+            stream.write_table(table)
+        sizes.append(spool.tell() - start)
+    types = [storage_type(kind) for kind in columns.types]
+    # Not every program reads columns of the type null.
+    types = [arrow.string() if arrow.types.is_null(kind) else kind for kind in types]
+    return arrow.schema(zip(names, types, strict=True)), sizes
+
+
+def _cast(array: Any, kind: Any) -> Any:
+    """Cast an Arrow array to a wider type. Only the newest Arrow can add a struct's fields."""
+    arrow, _ = import_arrow()
+    if array.type == kind:
+        return array
+    if arrow.types.is_null(array.type):
+        return arrow.nulls(len(array), kind)
+    if arrow.types.is_list(kind):
+        members = _cast(array.values, kind.value_type)
+        return arrow.ListArray.from_arrays(array.offsets, members, kind, mask=array.is_null())
+    if arrow.types.is_struct(kind):
+        known = {field.name: array.field(field.name) for field in array.type}
+        absent = arrow.nulls(len(array))
+        children = [_cast(known.get(field.name, absent), field.type) for field in kind]
+        return arrow.StructArray.from_arrays(children, fields=list(kind), mask=array.is_null())
+    return array.cast(kind)
+
+
+def _plain(value: Any) -> Any:
+    """Convert a value to JSON's types, but keep those that Parquet has and JSON lacks."""
+    if value is None or isinstance(value, (bool, int, float, str, bytes, Date, DateTime, Time)):
+        return value
+    if isinstance(value, list):
+        return [_plain(member) for member in value]
+    return json_value(value)

@@ -1,0 +1,129 @@
+"""The tables of an SQLite file, with the keys that it declares. The file is only read."""
+
+from __future__ import annotations
+
+import re
+import sqlite3
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from itertools import groupby
+from pathlib import Path
+from typing import Final
+
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.tables.csv_blocks import Block
+from rayft.actors.tools.transfer.tables.table import ForeignKey, Table, blocks_of
+
+__all__ = ["sqlite_tables"]
+
+_TABLES: Final = """
+SELECT name, sql FROM sqlite_master WHERE type = 'table' AND substr(name, 1, 7) <> 'sqlite_'
+ORDER BY name
+"""
+# The tables in which full-text indexes and R*Trees keep their data, after their own name.
+_SHADOW: Final = re.compile(
+    "(.*)_(config|content|data|docsize|idx|segdir|segments|stat|node|parent|rowid)", re.DOTALL
+)
+_COLUMNS: Final = "SELECT name, type, pk FROM pragma_table_xinfo(?) ORDER BY cid"
+_HAS_COLLATION: Final = """
+SELECT 1 FROM sqlite_master WHERE name = ? COLLATE NOCASE AND sql LIKE '%COLLATE%'
+"""
+_FOREIGN_KEYS: Final = """
+SELECT id, "table", "from", "to" FROM pragma_foreign_key_list(?) ORDER BY id, seq
+"""
+
+
+class _SqliteTable(Table):
+    def __init__(self, path: Path, name: str, database: sqlite3.Connection, encoding: str) -> None:
+        columns = database.execute(_COLUMNS, [name]).fetchall()
+        ((count,),) = database.execute(f"SELECT count(*) FROM {_quoted(name)}")  # noqa: S608
+        super().__init__(name, f"{path}[{name}]", [row[0] for row in columns], count, [path])
+        self.part = name
+        self._encoding = encoding
+        cells = {row[0].lower(): f"own.{_quoted(row[0])}" for row in columns}
+        self._booleans = [n for n, row in enumerate(columns) if row[1].upper().startswith("BOOL")]
+        keyed = sorted((row[2], header) for row, header in zip(columns, self.header, strict=True))
+        self.primary_key = tuple(header for place, header in keyed if place)
+        spelled = {header.lower(): header for header in self.header}
+        foreign_keys = []
+        for _, group in groupby(database.execute(_FOREIGN_KEYS, [name]), lambda row: row[0]):
+            rows = list(group)
+            own = tuple(spelled[row[2].strip().lower()] for row in rows)
+            key = tuple(row[3] for row in rows if row[3])
+            foreign_keys.append(ForeignKey(own, rows[0][1], key))
+            cells |= _as_the_key_is_spelled(database, [row[2] for row in rows], rows[0][1], key)
+        self.foreign_keys = tuple(foreign_keys)
+        self._select = f"SELECT {', '.join(cells.values())} FROM {_quoted(name)} AS own"  # noqa: S608
+
+    def _text(self, data: bytes) -> str:
+        """Decode a cell. SQLite stores whatever bytes a program has given it as text."""
+        with suppress(UnicodeError):
+            return data.decode()
+        note = "some text is not UTF-8, and is read as Windows-1252; --encoding says otherwise"
+        if not self._encoding and note not in self.notes:
+            self.notes.append(note)
+        try:
+            return data.decode(self._encoding or "cp1252")
+        except (UnicodeError, LookupError) as error:
+            raise FileProblem(
+                f"{self.origin}: {error}. Name the right one with --encoding"
+            ) from None
+
+    def blocks(self) -> Iterator[Block]:
+        with _opened(self.paths[0]) as database:
+            database.text_factory = self._text
+            for block in blocks_of(enumerate(database.execute(self._select), 1), len(self.header)):
+                columns = list(block.columns)
+                for number in self._booleans:  # SQLite stores them as 0 and 1
+                    columns[number] = [bool(c) if c in (0, 1) else c for c in columns[number]]
+                block.columns = columns
+                yield block
+
+
+def _as_the_key_is_spelled(
+    database: sqlite3.Connection, columns: list[str], table: str, key: tuple[str, ...]
+) -> dict[str, str]:
+    """Expressions for a foreign key's columns, if its key has a collation such as NOCASE."""
+    if not database.execute(_HAS_COLLATION, [table]).fetchall():
+        return {}
+    there = sorted(database.execute(_COLUMNS, [table]), key=lambda row: row[2])
+    key = key or tuple(row[0] for row in there if row[2])
+    if len(key) != len(columns) or {*map(str.lower, key)} - {row[0].lower() for row in there}:
+        return {}
+    pairs = {
+        name.lower(): (f"other.{_quoted(part)}", f"own.{_quoted(name)}")
+        for name, part in zip(columns, key, strict=True)
+    }
+    row = f"FROM {_quoted(table)} AS other WHERE " + " AND ".join(map(" = ".join, pairs.values()))
+    return {
+        name: f"coalesce((SELECT {other} {row}), {own})" for name, (other, own) in pairs.items()
+    }
+
+
+def _quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def sqlite_tables(path: Path, encoding: str = "") -> list[Table]:
+    """All tables of a file. Raises ``FileProblem`` if it cannot be read or has none."""
+    with _opened(path) as database:
+        listed = dict(database.execute(_TABLES))
+        virtual = [name for name, text in listed.items() if text.startswith("CREATE VIRTUAL")]
+        shadows = [m[0] for m in map(_SHADOW.fullmatch, listed) if m and m[1] in virtual]
+        names = [name for name in listed if name not in (*virtual, *shadows)]
+        if not names:
+            raise FileProblem(f"{path} is empty: it has no tables")
+        tables: list[Table] = [_SqliteTable(path, name, database, encoding) for name in names]
+    tables[0].notes += [f"the virtual table {name!r} was left out" for name in virtual]
+    return tables
+
+
+@contextmanager
+def _opened(path: Path) -> Iterator[sqlite3.Connection]:
+    address = f"{path.resolve().as_uri()}?mode=ro"
+    try:
+        # An import reads ahead in another thread, but never in two at once.
+        with closing(sqlite3.connect(address, uri=True, check_same_thread=False)) as database:
+            yield database
+    except sqlite3.Error as error:
+        raise FileProblem(f"{path} cannot be read: {error}") from None

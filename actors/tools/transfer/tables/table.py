@@ -1,0 +1,88 @@
+"""Tables: what every reader of rows gives, whatever the format of its file."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
+from pathlib import Path
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.tables.csv_blocks import Block
+
+__all__ = ["BLOCK_ROWS", "ForeignKey", "Table", "blocks_of", "table_name"]
+
+BLOCK_ROWS: Final = 10_000
+
+
+@dataclass(frozen=True, slots=True)
+class ForeignKey:
+    """A foreign key that a database has declared."""
+
+    columns: tuple[str, ...]
+    table: str
+    key: tuple[str, ...]  # empty: the primary key of that table
+
+
+class Table:
+    """A table of a file: named columns, whose rows are the same each time they are read."""
+
+    is_text = False  # whether all cells are text, so that their types have to be found out
+    is_typed_in = False  # whether people typed the cells, so that text may stand for a number
+    decimal_is_unknown = False  # whether 1.234 may as well be a whole number
+    is_counted = True
+    null_marks: frozenset[str] = frozenset()  # if the format has its own, so that no others count
+    part = ""  # the name of the sheet or table, in a file that can have several
+    primary_key: tuple[str, ...] = ()
+    foreign_keys: tuple[ForeignKey, ...] | None = None  # None: the format declares none
+
+    def __init__(
+        self,
+        name: str,
+        origin: str,
+        header: Sequence[str | None],
+        row_count: int,
+        paths: Sequence[Path] = (),
+    ) -> None:
+        """``name`` is what flags and mappings call the table, ``origin`` what messages call it."""
+        self.name = name
+        self.origin = origin
+        self.raw_header = list(header)
+        self.header = _distinct(header)
+        self.row_count = row_count  # an estimate, unless ``is_counted``
+        self.paths = list(paths)
+        self.notes: list[str] = []
+
+    def blocks(self) -> Iterator[Block]:
+        """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""
+        raise NotImplementedError
+
+
+def blocks_of(rows: Iterable[tuple[int, Sequence[Any] | str]], width: int) -> Iterator[Block]:
+    """Gather numbered rows into blocks. A string in place of a row is its error."""
+    remaining = iter(rows)
+    while some := list(islice(remaining, BLOCK_ROWS)):
+        broken = [(line, row) for line, row in some if isinstance(row, str)]
+        whole = [(line, row) for line, row in some if not isinstance(row, str)]
+        columns = [[row[number] for _, row in whole] for number in range(width)]
+        yield Block(np.array([line for line, _ in whole], np.int64), columns, broken)
+
+
+def table_name(path: Path) -> str:
+    """The name of a file without its endings."""
+    return Path(path.name.removesuffix(".gz")).stem.removesuffix(".header")
+
+
+def _distinct(header: Sequence[str | None]) -> list[str]:
+    """Make a header's names unique, by numbering those that repeat, such as ``:IGNORE``."""
+    seen: Counter[str] = Counter()
+    names = []
+    for number, cell in enumerate(header, 1):
+        text = cell or ""
+        name = text.strip() or f"column {number}"
+        seen[name] += 1
+        names.append(name if seen[name] == 1 else f"{name} #{seen[name]}")
+    return names

@@ -1,0 +1,57 @@
+"""Lists, byte arrays and vectors as the text of one cell."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from typing import Any, Final
+
+from rayft.actors.tools.transfer.driver_values import is_vector
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.typed_text import text_of, type_of
+
+__all__ = ["DELIMITER", "list_text", "member_texts"]
+
+DELIMITER: Final = ";"
+
+
+def member_texts(value: Any) -> list[Any] | None:
+    """The texts of a list's members, as ``parse_list`` takes them; ``None`` for other values."""
+    if isinstance(value, (bytes, bytearray)):
+        return [str(byte if byte < 128 else byte - 256) for byte in value]  # as Java's bytes
+    if is_vector(value):
+        return [text_of(member) for member in value.to_native()]
+    if not isinstance(value, list):
+        return None
+    if type_of(value) == "any[]":
+        return [_pair(member) for member in value]
+    return [text_of(member) for member in value]
+
+
+def _pair(value: Any) -> list[Any]:
+    texts = member_texts(value)
+    return [type_of(value), text_of(value) if texts is None else texts]
+
+
+def list_text(value: Any, raw: bool) -> tuple[str, bool]:
+    """Format a value for one cell, and say whether a backslash had to escape anything."""
+    texts = member_texts(value)
+    if texts is None:
+        return text_of(value), False
+    members = [text if isinstance(text, str) else json.dumps(text) for text in texts]
+    text = DELIMITER.join(members)
+    if members != [""] and not any(DELIMITER in m or "\\" in m for m in members):
+        return text, False
+    if raw:
+        if members == [""] or any(DELIMITER in m for m in members):
+            raise FileProblem(
+                f"a list cannot be written as it is: {members!r} has a semicolon in a member, or "
+                "nothing but an empty one. Leave out --raw, or use --format jsonl"
+            )
+        return text, False
+    return DELIMITER.join(_escaped(members)) if members != [""] else "\\", True
+
+
+def _escaped(members: Iterable[str]) -> Iterable[str]:
+    for member in members:
+        yield member.replace("\\", "\\\\").replace(DELIMITER, f"\\{DELIMITER}")

@@ -1,0 +1,311 @@
+"""Property values as typed text, for files that know only text.
+
+Types have the names that ``neo4j-admin database import`` knows: ``long``, ``double``, ``date``,
+``string[]`` and so on. Three are ours, for values that it cannot import: ``uuid``, ``vector`` and
+``any[]``, a list whose members have several types.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+from uuid import UUID
+
+from neo4j.spatial import Point
+from neo4j.time import Date, DateTime, Duration, Time
+
+from rayft.actors.tools.transfer.driver_values import is_vector, vector_type
+from rayft.graph.cypher.functions import temporal_parse
+from rayft.graph.cypher.functions.spatial import point
+from rayft.graph.cypher.literals import point_text, temporal_function
+from rayft.graph.errors import GraphError
+from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
+from rayft.graph.values.temporal.values import temporal_text
+
+__all__ = [
+    "DEFAULT_READING",
+    "MONTH_NAMES",
+    "TYPES",
+    "Reading",
+    "parse_list",
+    "parse_scalar",
+    "split_list",
+    "text_of",
+    "type_of",
+]
+
+ANY: Final = "any"
+
+
+def type_of(value: Any) -> str:
+    """The type of a property value, such as ``long`` or ``date[]``; ``[]`` of an empty list."""
+    if isinstance(value, (bytes, bytearray)):
+        return "byte[]"
+    if is_vector(value):
+        return f"vector{{type:{vector_type(value)}}}"
+    if isinstance(value, list):
+        types = {type_of(member) for member in value}
+        if not types:
+            return "[]"
+        name = types.pop()
+        return f"{ANY if types or name[-1:] in ']}' else name}[]"
+    return _scalar_type(value)
+
+
+def _scalar_type(value: Any) -> str:
+    for kind, name in ((bool, "boolean"), (int, "long"), (float, "double"), (str, "string")):
+        if isinstance(value, kind):
+            return name
+    if isinstance(value, (Date, DateTime, Duration, Time)):
+        return temporal_function(value)
+    if isinstance(value, Point):
+        return "point"
+    if isinstance(value, UUID):
+        return "uuid"
+    raise TypeError(f"{type(value).__name__} is no type of a property")
+
+
+def text_of(value: Any) -> str:
+    """Format a property value that is not a list as text for a file."""
+    if isinstance(value, str):
+        return value
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, float):
+        if math.isfinite(value):
+            return repr(value)
+        return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
+    if isinstance(value, (Date, DateTime, Duration, Time)):
+        return temporal_text(value)
+    if isinstance(value, Point):
+        return point_text(value)[len("point(") : -1]
+    return str(value)
+
+
+# --- Reading --------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class Reading:
+    """The conventions for reading lists, dates and numbers from text."""
+
+    array_delimiter: str = ";"
+    dates: str = ""  # "dmy" or "mdy": the order in 01/02/2024
+    decimal: str = ""  # "," or ".": what 1,234 and 1.234 mean
+    timezone: str = "Z"  # of times without one
+    nulls: frozenset[str] = frozenset()  # cells that stand for a missing value
+
+
+DEFAULT_READING: Final = Reading()
+
+_INTEGER: Final = re.compile(r"[+-]?\d+")
+_WHOLE: Final = re.compile(r"([+-]?\d+)[.,]0+")
+_GROUPS: Final = re.compile(r"(?<=\d)[ \u00a0\u202f'\u2019](?=\d{3}(?!\d))")
+_NUMBER: Final = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?")
+_GROUPED: Final = re.compile(r"[+-]?\d{1,3}(?:[.,]\d{3})+")
+_WRITTEN_DATE: Final = re.compile(r"(\d{1,2})([./-])(\d{1,2})\2(\d{4})(?:[ T]+(\S.*))?")
+_YEAR_FIRST: Final = re.compile(r"(\d{4})[./](\d{1,2})[./](\d{1,2})(?:[ T]+(\S.*))?")
+_MONTHS: Final = (
+    "january february march april may june july august september october november december"
+)
+MONTH_NAMES: Final = {
+    spelled: number
+    for number, name in enumerate(_MONTHS.split(), 1)
+    for spelled in (name, name[:3])
+}
+_ZONE_GAP: Final = re.compile(r" (?=[+-]\d\d(?::?\d\d)?$)")
+_HALF_DAY: Final = re.compile(r" (\d\d?)(:[\d:.]+) ([AP])M$")
+_NAMED_MONTH: Final = re.compile(r"(\d{1,2})[ -]([A-Za-z]+)[ -](\d{4})")
+_PAIR: Final = re.compile(
+    r"""\s*["']?(\w+)["']?\s*:\s*(?:"([^"]*)"|'([^']*)'|([^,}]*))\s*(?:,|$)"""
+)
+_TRUE: Final = ("true", "yes", "1", "t", "y")
+_FALSE: Final = ("false", "no", "0", "f", "n")
+
+
+def _integer(text: str, reading: Reading) -> int:
+    text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
+    if not _INTEGER.fullmatch(text):
+        whole = _WHOLE.fullmatch(text)  # as spreadsheets and pandas write columns with gaps
+        if whole is None or _GROUPED.fullmatch(text):
+            if _GROUPED.fullmatch(text):
+                return _grouped_integer(text, reading)
+            raise ValueError(f"{text!r} is no whole number")
+        text = whole[1]
+    number = int(text)
+    if not -(2**63) <= number < 2**63:
+        raise ValueError(f"{text} does not fit into 64 bits")
+    return number
+
+
+def _grouped_integer(text: str, reading: Reading) -> int:
+    number = _float(text, reading)
+    if not number.is_integer():
+        raise ValueError(f"{text!r} is no whole number; --decimal says what parts fractions")
+    return int(number)
+
+
+def _float(text: str, reading: Reading) -> float:
+    text = _GROUPS.sub("", text.strip()).replace("\u2212", "-")
+    if _NUMBER.fullmatch(text) and not (reading.decimal == "," and "." in text):
+        return float(text)
+    if text.lower().lstrip("+-") in ("nan", "inf", "infinity"):
+        return float(text)
+    decimal = reading.decimal or max(",.", key=text.rfind)
+    other = "." if decimal == "," else ","
+    if not reading.decimal and _GROUPED.fullmatch(text) and len(set(text) & set(",.")) == 1:
+        raise ValueError(
+            f"{text!r} may be a fraction or have separators of thousands: say which with "
+            "--decimal , or --decimal ."
+        )
+    if other in text and not _GROUPED.fullmatch(text.partition(decimal)[0]):
+        raise ValueError(f"{text!r} is no number with {decimal!r} before its fraction")
+    plain = text.replace(other, "").replace(decimal, ".")
+    if not _NUMBER.fullmatch(plain):
+        raise ValueError(f"{text!r} is no number")
+    return float(plain)
+
+
+def _boolean(text: str, reading: Reading) -> bool:
+    word = text.strip().lower()
+    if word not in _TRUE + _FALSE:
+        raise ValueError(f"{text!r} is neither true nor false")
+    return word in _TRUE
+
+
+def _iso_date(text: str, reading: Reading) -> str:
+    """Convert a date as people write it to ISO 8601."""
+    text = text.strip()
+    named = _NAMED_MONTH.fullmatch(text)
+    if named and named[2].lower() in MONTH_NAMES:
+        return f"{named[3]}-{MONTH_NAMES[named[2].lower()]:02}-{int(named[1]):02}"
+    if " " in text:
+        text = _ZONE_GAP.sub("", text).replace(" UTC", "Z")
+        text = _HALF_DAY.sub(lambda m: f" {int(m[1]) % 12 + 12 * (m[3] == 'P')}{m[2]}", text)
+    text = re.sub(r"(?<=\d) (?=\d:\d\d)", " 0", text)  # an hour with one digit
+    found = _YEAR_FIRST.fullmatch(text)
+    if found:
+        year, month, day, rest = found[1], int(found[2]), int(found[3]), found[4]
+    else:
+        found = _WRITTEN_DATE.fullmatch(text)
+        if found is None:
+            return text.replace(" ", "T", 1) if re.match(r"\d{4}-\d\d-\d\d \d", text) else text
+        first, second, year, rest = int(found[1]), int(found[3]), found[4], found[5]
+        order = reading.dates or ("dmy" if found[2] == "." or first > 12 else "")
+        order = order or ("mdy" if second > 12 or first == second else "")
+        if not order:
+            raise ValueError(
+                f"{text!r} has the day first or the month: say which with --dates dmy or "
+                "--dates mdy"
+            )
+        day, month = (first, second) if order == "dmy" else (second, first)
+    return f"{year}-{month:02}-{day:02}" + (f"T{rest}" if rest else "")
+
+
+def _date(text: str, reading: Reading) -> Date:
+    iso = _iso_date(text, reading)
+    if re.fullmatch(r"\d{5}", iso):
+        raise ValueError(
+            f"{text!r} is a spreadsheet's number of a day: format the column as dates there"
+        )
+    # A spreadsheet gives dates a time when they are copied.
+    return temporal_parse.parse_date(re.sub(r"(?<=\d)T00:00(:00(\.0+)?)?$", "", iso))
+
+
+def _date_time(text: str, reading: Reading) -> DateTime:
+    zone = temporal_parse.parse_zone(reading.timezone)
+    return temporal_parse.parse_date_time(_iso_date(text, reading), zone)
+
+
+def _point(text: str, reading: Reading) -> Point:
+    body = text.strip().removeprefix("{").removesuffix("}")
+    fields: dict[str, Any] = {}
+    for name, double, single, bare in _PAIR.findall(body):
+        value = (double or single or bare).strip()
+        fields[name] = int(value) if name == "srid" else value if name == "crs" else float(value)
+    found = point(fields)
+    if found is None:
+        raise ValueError(f"{text!r} is no point")
+    return found
+
+
+_PARSERS: Final[Mapping[str, Callable[[str, Reading], Any]]] = {
+    **dict.fromkeys(("int", "long", "short", "byte", "integer"), _integer),
+    **dict.fromkeys(("float", "double"), _float),
+    "boolean": _boolean,
+    "string": lambda text, reading: text,
+    "char": lambda text, reading: text,
+    "date": _date,
+    "localtime": lambda text, reading: temporal_parse.parse_local_time(text.strip()),
+    "time": lambda text, reading: temporal_parse.parse_time(
+        text.strip(), temporal_parse.parse_zone(reading.timezone)
+    ),
+    "localdatetime": lambda text, reading: temporal_parse.parse_local_date_time(
+        _iso_date(text, reading)
+    ),
+    "datetime": _date_time,
+    "duration": lambda text, reading: temporal_parse.parse_duration(text.strip()),
+    "point": _point,
+    "uuid": lambda text, reading: UUID(text.strip()),
+}
+TYPES: Final = frozenset((*_PARSERS, "vector", ANY))
+
+
+def parse_scalar(text: str, name: str, reading: Reading) -> Any:
+    """Parse a text as the type ``name``. Raises ``ValueError`` if it is not of that type."""
+    try:
+        return _PARSERS[name](text, reading)
+    except GraphError as error:
+        raise ValueError(f"{text!r}: {error}") from None
+
+
+def parse_list(texts: Sequence[Any], name: str, reading: Reading) -> Any:
+    """A list, a byte array (``byte[]``) or a vector, from the texts of its members."""
+    base, _, options = name.partition("{")
+    if base == "vector":
+        kind = options.removeprefix("type:").removesuffix("}") or "FLOAT"
+        whole = kind.startswith("INTEGER")
+        if kind not in COORDINATE_TYPES:
+            raise ValueError(f"{kind!r} is no type of a vector's coordinates")
+        numbers = [_number(text, whole, reading) for text in texts]
+        return NumberVector.of(numbers, COORDINATE_TYPES.index(kind))
+    if base == "byte[]":
+        return bytes(int(text) & 0xFF for text in texts)
+    member = base.removesuffix("[]")
+    if member == ANY:
+        return [_any(text, reading) for text in texts]
+    return [parse_scalar(text, member, reading) for text in texts]
+
+
+def _number(text: str, whole: bool, reading: Reading) -> float:
+    return _integer(text, reading) if whole else _float(text, reading)
+
+
+def _any(pair: Any, reading: Reading) -> Any:
+    """Parse a member of a mixed list (``any[]``), which is given as its type and its text."""
+    name, text = json.loads(pair) if isinstance(pair, str) else pair
+    if isinstance(text, list):
+        return parse_list(text, name, reading)
+    return parse_scalar(text, name, reading)
+
+
+def split_list(text: str, delimiter: str, escaped: bool) -> list[str]:
+    """Split a cell into a list's members. With ``escaped``, a backslash protects a delimiter."""
+    if not text:
+        return []
+    if not escaped:
+        return text.split(delimiter)
+    parts = [""]
+    characters = iter(text)
+    for character in characters:
+        if character == "\\":
+            parts[-1] += next(characters, "")
+        elif character == delimiter:
+            parts.append("")
+        else:
+            parts[-1] += character
+    return parts

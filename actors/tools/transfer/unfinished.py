@@ -1,0 +1,75 @@
+"""Lists, forgets or undoes interrupted imports, by their records in the graph."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Final
+
+from rayft.actors.tools.transfer.cluster import Database
+
+__all__ = ["Undone", "forget", "forget_all", "id_at_start", "undo_all", "unfinished"]
+
+_STEP: Final = 10_000  # nodes or relationships that are deleted together
+
+_OTHERS: Final = """
+MATCH (p:RayftImport) WHERE p.phase IN [0, 3] RETURN p.import, p.files, p.phase
+"""
+# Records of earlier releases have no ``made``: all their rows were new.
+_MADE: Final = """
+MATCH (p:RayftImport) WHERE p.first IS NOT NULL AND (p.phase = 1 OR p.merged)
+RETURN p.phase, p.first, coalesce(p.made, p.count), coalesce(p.found + p.replaced, 0)
+"""
+_SCRIPTS: Final = "MATCH (p:RayftImport {phase: 3}) WHERE p.done > 0 RETURN p.files, p.done"
+_DELETE: Final = {
+    1: "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE n",
+    2: "UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i DELETE r",
+}
+_START: Final = "MATCH (p:RayftImport {import: $import, phase: 0}) RETURN id(p)"
+_FORGET: Final = "MATCH (p:RayftImport {import: $import}) DELETE p"
+_FORGET_ALL: Final = "MATCH (p:RayftImport) DELETE p"
+_FORGET_UNDONE: Final = "MATCH (p:RayftImport) WHERE p.phase <> 3 OR p.done = 0 DELETE p"
+
+
+@dataclass
+class Undone:
+    """What ``undo_all`` has deleted, and what it could not take back."""
+
+    nodes: int = 0
+    updated: int = 0  # nodes and relationships that were there before, and stay as they are now
+    scripts: dict[str, int] = field(default_factory=dict)  # statements that each has committed
+
+
+def unfinished(cluster: Database) -> dict[str, str]:
+    """The files of each interrupted import, by the import's name."""
+    return {name: files for name, files, _ in cluster.run(_OTHERS, {})}
+
+
+def id_at_start(cluster: Database, name: str) -> int:
+    """The id of an import's first record. All nodes that the import has made have greater ones."""
+    return int(cluster.run(_START, {"import": name})[0][0])
+
+
+def forget(cluster: Database, name: str) -> None:
+    """Delete one import's records, so that the same files would be imported anew."""
+    cluster.run(_FORGET, {"import": name})
+
+
+def forget_all(cluster: Database) -> None:
+    """Delete the records of all interrupted imports, and keep what they imported."""
+    cluster.run(_FORGET_ALL, {})
+
+
+def undo_all(cluster: Database) -> Undone:
+    """Delete the nodes and relationships that interrupted imports have created.
+
+    What a script did cannot be undone, so its record stays, and the script can still go on.
+    """
+    undone = Undone(scripts={files: done for files, done in cluster.run(_SCRIPTS, {})})  # noqa: C416
+    for phase, first, made, updated in cluster.run(_MADE, {}):
+        undone.nodes += made if phase == 1 else 0
+        undone.updated += updated
+        for start in range(first, first + made, _STEP):
+            ids = list(range(start, min(start + _STEP, first + made)))
+            cluster.run(_DELETE[phase], {"ids": ids})
+    cluster.run(_FORGET_UNDONE, {})
+    return undone

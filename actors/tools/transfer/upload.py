@@ -1,0 +1,176 @@
+"""The process that proposes or imports the files of one upload (``gateway/http/uploads.py``).
+
+Its input is a line of JSON from the gateway (``_Login``), a line from the page (``_Request``), and
+the contents of the files, one after another. Its output is lines of JSON: any number with
+``progress``, and then one with ``proposal``, ``report`` or ``error``.
+
+The files come from a client, and are read on a server's host. So the process yields to the server,
+and has limits on its memory and on the size of its files.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+import os
+import resource
+import shlex
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import fields
+from pathlib import Path
+from typing import IO, Annotated, Any, Final
+
+import msgspec
+import neo4j
+from neo4j.exceptions import DriverError, Neo4jError
+
+from rayft.actors.base import limits
+from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.files import find_files
+from rayft.actors.tools.transfer.mapping.description import describe
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.mapping.options import Choice, Options
+from rayft.actors.tools.transfer.plan import Plan, carried_out, propose_for
+
+_FILES_MAX: Final = 200
+_FLAGS: Final = {field.name for field in fields(Options)} - {"start", "end"} | {"from", "to"}
+_SWITCHES: Final = ("--append", "--create-nodes")
+
+
+class _Login(msgspec.Struct):
+    address: str
+    database: str
+    token: dict[str, str]
+
+
+class _File(msgspec.Struct):
+    name: Annotated[str, msgspec.Meta(pattern=r"\A[^/\x00]+\Z")]
+    size: Annotated[int, msgspec.Meta(ge=0, le=limits.UPLOAD_BYTES_MAX)]
+
+
+class _Request(msgspec.Struct):
+    files: Annotated[list[_File], msgspec.Meta(min_length=1, max_length=_FILES_MAX)]
+    flags: str = ""  # as for the command
+    run: bool = False  # otherwise the mapping is only proposed
+
+
+def _answer(given: IO[bytes]) -> None:
+    login = msgspec.json.decode(given.readline(), type=_Login)
+    request = msgspec.json.decode(given.readline(), type=_Request)
+    os.mkdir("files")
+    os.chdir("files")  # so that messages name the files as their user does
+    for file in request.files:
+        with open(file.name, "xb") as stored:
+            if stored.write(given.read(file.size)) < file.size:
+                raise FileProblem(f"{file.name} has not arrived whole. Nothing was imported")
+    options, append = _options(request.flags)
+    token = login.token
+    auth = neo4j.Auth(token["scheme"], token.get("principal"), token.get("credentials"))
+    with neo4j.GraphDatabase.driver(login.address, auth=auth, telemetry_disabled=True) as driver:
+        cluster = Cluster(driver, login.database)
+        paths = [Path(request.files[0].name if len(request.files) == 1 else ".")]
+        files = find_files(paths, [], [], options)
+        proposal = propose_for(files, options, cluster)
+        if proposal.questions and not request.run:
+            first = proposal.questions[0]  # its answer may settle others
+            _say(proposal={"question": first.text, "choices": list(map(_choice, first.choices))})
+            return
+        plan = Plan.of(files, proposal, options, append=append)
+        if not request.run:
+            _say(proposal=_described(plan))
+            return
+        with carried_out(cluster, plan, _progress, is_upload=True) as report:
+            pass
+        _say(report={"summary": report.summary(), "problems": report.problems()})
+
+
+def _options(text: str) -> tuple[Options, bool]:
+    """The options that flags give, and whether ``--append`` is among them."""
+    words = shlex.split(text)
+    rest, flags = (word for word in words if word not in _SWITCHES), []
+    for word in rest:
+        flag, has_value, value = word.partition("=")
+        name = flag.removeprefix("--").replace("-", "_")
+        value = value if has_value else next(rest, "")
+        if name not in _FLAGS or not value:
+            raise FileProblem(f"{flag} is no flag about tables, or lacks its value")
+        flags.append((name, value))
+    options = Options(create_nodes="--create-nodes" in words).answered(Choice("", tuple(flags)))
+    return options.checked(), "--append" in words
+
+
+def _choice(choice: Choice) -> dict[str, str]:
+    return {"meaning": choice.meaning, "flags": str(choice)}
+
+
+def _described(plan: Plan) -> dict[str, Any]:
+    in_tables = {path for mapped in plan.tables for path in mapped.table.paths}
+    others = [
+        f"{path} is a script, and is run" if path in plan.files.scripts else f"{path} is a graph"
+        for path in plan.files.paths
+        if path not in in_tables
+    ]
+    return {
+        "labels": [_label(mapped) for mapped in plan.tables if not mapped.mapping.ends],
+        "relationships": [one for mapped in plan.tables for one in _relationships(mapped)],
+        "tables": ["\n".join(describe(mapped)) for mapped in plan.tables] + others,
+        "notes": plan.notes,
+        "choices": list(map(_choice, plan.offers)),
+    }
+
+
+def _label(mapped: MappedTable) -> str:
+    return "".join(mapped.mapping.labels[:1]) or mapped.mapping.space or mapped.table.name
+
+
+def _relationships(mapped: MappedTable) -> Iterator[tuple[str, str, str]]:
+    """The start, type and end of each kind of relationship that a table gives."""
+    mapping = mapped.mapping
+    if mapping.ends:
+        start, end = (one.label or one.space or "any node" for one in mapping.ends)
+        yield start, mapping.type or f"<{mapping.type_column}>", end
+    for reference in mapping.references:
+        yield _label(mapped), reference.type, reference.label
+
+
+@contextmanager
+def _progress(total: int) -> Iterator[Callable[..., None]]:
+    done = 0
+
+    def step(rows: int = 1) -> None:
+        nonlocal done
+        done += rows
+        _say(progress={"done": done, "total": total})
+
+    yield step
+
+
+def _say(**line: Any) -> None:
+    print(json.dumps(line), flush=True)
+
+
+def _main() -> None:
+    os.nice(10)
+    with suppress(OSError, ValueError):  # macOS has only the first
+        for kind in (resource.RLIMIT_FSIZE, resource.RLIMIT_DATA):
+            resource.setrlimit(kind, (limits.UPLOAD_PROCESS_BYTES_MAX,) * 2)
+        Path("/proc/self/oom_score_adj").write_text("1000")
+    logging.getLogger("neo4j").addHandler(logging.NullHandler())
+    try:
+        _answer(sys.stdin.buffer)
+    except MemoryError:
+        _say(error="These files need too much memory here. Import them with: rayft import")
+    except msgspec.MsgspecError as error:
+        _say(error=f"This is no upload of 1 to {_FILES_MAX} files: {error}")
+    except Neo4jError as error:
+        _say(error=error.message)
+    except (FileProblem, ImportStopped, DriverError, OSError, ValueError) as error:
+        _say(error=str(error))
+    sys.stdin.buffer.read()  # to end with unread input would reset the connection
+
+
+if __name__ == "__main__":
+    _main()

@@ -1,0 +1,31 @@
+"""Lines that come again and again are counted, not repeated."""
+
+from __future__ import annotations
+
+import structlog
+
+from rayft.actors.base.logs import REPEATED_MAX, Repetitions
+
+
+def test_what_was_just_said_is_left_out() -> None:
+    now = 0.0
+    said = Repetitions(lambda: now)
+
+    def log(**event: object) -> dict[str, object] | None:
+        try:
+            return dict(said(None, "info", event))
+        except structlog.DropEvent:
+            return None
+
+    line = {"event": "cannot meet", "id": 2}
+    assert [log(**line) for _ in range(4)] == [line, None, None, None]
+    assert log(event="cannot meet", id=3) is not None
+    now = 61.0
+    assert log(**line) == {**line, "repeated": 3}
+    assert log(**line) is None
+    now = 122.0
+    assert log(**line) == {**line, "repeated": 1}
+    for number in range(2 * REPEATED_MAX):
+        log(event=number)
+    assert len(said._said) == REPEATED_MAX
+    assert log(**line) == line

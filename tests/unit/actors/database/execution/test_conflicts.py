@@ -1,0 +1,148 @@
+"""The log of touched entities: a conflict is never missed, whatever was forgotten."""
+
+from __future__ import annotations
+
+import numpy as np
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.isolation.conflicts import ConflictLog
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes import conflict_keys as keys_module
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys
+from rayft.graph.values.vector import IntArray
+
+IDS = st.sets(st.integers(0, 12), max_size=4)
+
+
+def ids(*numbers: int) -> IntArray:
+    return np.array(sorted(numbers), dtype=np.int64)
+
+
+NONE = ids()
+
+
+def touching(nodes: IntArray, relationships: IntArray = NONE) -> ConflictKeys:
+    write_set = WriteSet()
+    write_set.add_label(nodes, "A")
+    write_set.delete_relationships(relationships)
+    return conflict_keys(write_set)
+
+
+def test_a_later_batch_that_touched_the_same_node_conflicts() -> None:
+    log = ConflictLog()
+    log.record(1, touching(ids(5, 6), NONE))
+    log.record(2, touching(ids(7), NONE))
+    assert log.conflict(0, touching(ids(6), NONE))
+    assert not log.conflict(1, touching(ids(6), NONE))
+    assert log.conflict(1, touching(ids(7, 99), NONE))
+    assert not log.conflict(2, touching(ids(5, 6, 7), NONE))
+    assert not log.conflict(0, touching(ids(8), NONE))
+
+
+def test_nodes_and_relationships_are_told_apart() -> None:
+    log = ConflictLog()
+    log.record(1, touching(ids(5), ids(6)))
+    assert not log.conflict(0, touching(ids(6), ids(5)))
+    assert log.conflict(0, touching(NONE, ids(6)))
+
+
+def test_who_touched_nothing_has_no_conflict() -> None:
+    log = ConflictLog()
+    log.record(1, touching(ids(5), NONE))
+    assert not log.conflict(0, touching(NONE, NONE))
+
+
+def test_forgotten_batches_are_those_that_nobody_asks_for() -> None:
+    log = ConflictLog()
+    for version in (1, 2, 3):
+        log.record(version, touching(ids(version), NONE))
+    log.forget(2)
+    assert not log.conflict(2, touching(ids(1, 2), NONE))
+    assert log.conflict(2, touching(ids(3), NONE))
+
+
+def test_what_was_dropped_for_want_of_room_may_have_conflicted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(limits, "TOUCHED_IDS_MAX", 4)
+    log = ConflictLog()
+    log.record(1, touching(ids(1, 2), NONE))
+    log.record(2, touching(ids(3), ids(3)))
+    assert not log.conflict(0, touching(ids(9), NONE))
+    log.record(3, touching(ids(4), NONE))  # batch 1 goes
+    assert log.conflict(0, touching(ids(9), NONE))
+    assert not log.conflict(1, touching(ids(9), NONE))
+    log.record(4, touching(ids(*range(10, 20))))  # larger than the room
+    assert log.conflict(3, touching(ids(9), NONE))
+    assert not log.conflict(4, touching(ids(9), NONE))
+
+
+def test_one_huge_write_conflicts_only_with_what_it_has_touched(monkeypatch) -> None:
+    monkeypatch.setattr(limits, "TOUCHED_IDS_MAX", 1_500)
+    log = ConflictLog()
+    log.record(1, touching(ids(*range(10, 5_000))))
+    log.record(2, touching(ids(1)))
+    assert log.conflict(0, touching(ids(4_999))) and not log.conflict(0, touching(ids(9)))
+    log.record(3, touching(ids(*range(5_000, 9_000))))  # there is no room for two
+    assert log.conflict(0, touching(ids(9))) and not log.conflict(1, touching(ids(9)))
+
+
+def test_a_key_that_was_written_again_outlives_its_first_version() -> None:
+    log = ConflictLog()
+    for version in (1, 1, 2):
+        log.record(version, touching(ids(1)))
+    log.forget(1)
+    assert log.conflict(1, touching(ids(1)))
+    log.forget(2)
+    assert not log._latest
+
+
+@settings(deadline=None)
+@given(st.lists(st.tuples(IDS, IDS), max_size=12), st.integers(1, 30), st.integers(0, 12), IDS, IDS)
+def test_no_conflict_is_missed(
+    batches: list[tuple[set[int], set[int]]],
+    room: int,
+    since: int,
+    nodes: set[int],
+    relationships: set[int],
+) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(limits, "TOUCHED_IDS_MAX", room)
+        log = ConflictLog()
+        for version, (theirs, their_relationships) in enumerate(batches, 1):
+            log.record(version, touching(ids(*theirs), ids(*their_relationships)))
+        log.forget(since)
+        expected = any(
+            nodes & theirs or relationships & their_relationships
+            for theirs, their_relationships in batches[since:]
+        )
+        found = log.conflict(since, touching(ids(*nodes), ids(*relationships)))
+        assert found or not expected
+        if room == 30 and len(batches) <= 3:
+            assert found == expected
+
+
+@pytest.mark.parametrize("few", [0, 1, 3, 100])
+@given(theirs=IDS, mine=IDS)
+@settings(max_examples=50)
+def test_many_ids_are_compared_like_few(few: int, theirs: set[int], mine: set[int]) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(keys_module, "SET_KEYS_MAX", few)
+        log = ConflictLog()
+        log.record(1, touching(ids(*theirs), NONE))
+        log.record(2, touching(NONE, ids(*theirs)))
+        assert log.conflict(0, touching(ids(*mine), NONE)) is bool(theirs & mine)
+        assert log.conflict(1, touching(NONE, ids(*mine))) is bool(theirs & mine)
+        assert not log.conflict(2, touching(ids(*mine), ids(*mine)))
+
+
+def test_everything_conflicts_with_what_was_open_before() -> None:
+    log = ConflictLog()
+    log.record(1, touching(ids(5), NONE))
+    log.forget(2)
+    assert log.conflict(1, touching(ids(99), NONE))
+    assert log.conflict(0, touching(NONE, NONE))
+    assert not log.conflict(2, touching(ids(5), NONE))

@@ -1,0 +1,105 @@
+"""The reader threads: short tasks get their turn however many long ones run."""
+
+from __future__ import annotations
+
+import queue
+import threading
+import time
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from rayft.actors.database.execution import reader_pool
+from rayft.actors.database.execution.reader_pool import ReaderPool, checkpoint
+from rayft.actors.database.execution.runtime import Load
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+LONG_MAX = 6
+PATIENCE_SECONDS = 60.0
+
+
+class Tasks:
+    """A pool, and tasks that go on until the test ends."""
+
+    def __init__(self) -> None:
+        self.errors: queue.SimpleQueue[BaseException] = queue.SimpleQueue()
+        self.pool = ReaderPool(self.errors.put, LONG_MAX)
+        self.pool.start()
+        self.end = threading.Event()
+        self.steps: list[int] = []
+
+    def compute(self) -> None:
+        number = len(self.steps)
+        self.steps.append(0)
+
+        def task() -> None:
+            while not self.end.is_set():
+                sum(range(1_000))
+                self.steps[number] += 1
+                checkpoint()
+
+        self.pool.submit(task)
+
+    def run_short(self) -> bool:
+        done = threading.Event()
+        self.pool.submit(done.set)
+        return done.wait(PATIENCE_SECONDS)
+
+
+def eventually(probe: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while not probe():
+        assert time.monotonic() < deadline
+        time.sleep(0.005)
+
+
+@pytest.fixture
+def tasks() -> Iterator[Tasks]:
+    tasks = Tasks()
+    yield tasks
+    tasks.end.set()
+    eventually(lambda: tasks.pool.load() == Load(0, 0))
+    assert tasks.errors.empty()
+
+
+def test_long_tasks_share_the_processor_and_one_too_many_is_refused(tasks: Tasks) -> None:
+    for _ in range(LONG_MAX):
+        tasks.compute()
+    eventually(lambda: tasks.pool.load().long_running == LONG_MAX)
+    before = list(tasks.steps)
+    eventually(lambda: all(now > then for now, then in zip(tasks.steps, before, strict=True)))
+    eventually(lambda: tasks.pool.load().waiting > 0)
+    tasks.compute()
+    refusal = tasks.errors.get(timeout=PATIENCE_SECONDS)
+    assert isinstance(refusal, GraphError) and refusal.code == codes.NO_THREADS_AVAILABLE
+    assert tasks.run_short()
+
+
+def test_tasks_that_never_come_to_a_checkpoint_hold_up_nobody(tasks: Tasks) -> None:
+    for _ in range(20):
+        tasks.pool.submit(tasks.end.wait)
+    assert tasks.run_short()
+
+
+def test_every_task_of_a_burst_runs_once(tasks: Tasks) -> None:
+    done: list[int] = []
+    for number in range(2_000):
+        tasks.pool.submit(lambda number=number: done.append(number))
+    eventually(lambda: len(done) >= 2_000)
+    assert sorted(done) == list(range(2_000))
+
+
+def test_the_threads_of_a_burst_end_while_short_tasks_go_on(tasks, monkeypatch) -> None:
+    monkeypatch.setattr(reader_pool, "IDLE_SECONDS_MAX", 0.2)
+    threads, together = [], threading.Barrier(5)
+
+    def task() -> None:
+        threads.append(threading.current_thread())
+        together.wait(PATIENCE_SECONDS)
+
+    for _ in range(4):
+        tasks.pool.submit(task)
+    together.wait(PATIENCE_SECONDS)
+    assert len(set(threads)) == 4
+    eventually(lambda: tasks.run_short() and sum(thread.is_alive() for thread in threads) <= 1)

@@ -1,0 +1,266 @@
+"""Transactions of several statements that meet: they wait, move to a newer state, or deadlock."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from machines import GATEWAY, Machines
+
+from rayft.actors.base import limits
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin, Commit, Pull, Request, Rollback, Run
+from rayft.actors.raft.ready import RefusalReason
+from rayft.bolt.records import decode_records
+from rayft.graph.cypher.codegen import policy
+
+WAITS = "waits"
+
+
+def add(node: int) -> str:
+    return f"MATCH (n:N {{id: {node}}}) SET n.x = n.x + 1 RETURN n.x"
+
+
+def read(node: int) -> str:
+    return f"MATCH (n:N {{id: {node}}}) RETURN n.x"
+
+
+class Bench(Machines):
+    def __init__(self, way: policy.Policy, serializable: bool) -> None:
+        super().__init__(1)
+        self.lead(1)
+        self.serializable = serializable
+        self.replies: dict[int, Reply] = {}
+        self.do("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
+        self.do("UNWIND range(0, 9) AS i CREATE (:N {id: i, x: 0})")
+        self.leader.database.engine.code_generation = way
+
+    def answer(self, request: Request) -> Any:
+        """The rows of a request, the last word of its error's code, or ``WAITS``."""
+        self.settle()
+        self.replies |= self.leader.take()
+        if (reply := self.replies.get(request.id)) is None:
+            return WAITS
+        if reply.status is Status.FAILED:
+            return reply.head.decode().rpartition(".")[2]
+        return decode_records(reply.body, DIALECTS[0])
+
+    def do(self, query: str) -> Any:
+        return self.answer(self.write(query))
+
+    def open(self, *queries: str, **fields: Any) -> Request:
+        begin = self.request(Begin, serializable=self.serializable, **fields)
+        self.submit(begin)
+        for query in queries:
+            assert isinstance(self.answer(self.send(begin, query)), list)
+        return begin
+
+    def send(self, begin: Request, query: str, **fields: Any) -> Request:
+        request = self.request(Run, query, transaction=begin.id, **fields)
+        self.submit(request)
+        return request
+
+    def end(self, begin: Request, kind: Any = Commit) -> Any:
+        request = self.request(kind, transaction=begin.id)
+        self.submit(request)
+        return self.answer(request)
+
+
+@pytest.fixture(
+    params=[(policy.ALWAYS, False), (policy.NEVER, False), (policy.ALWAYS, True)],
+    ids=["generated", "operators", "serializable"],
+)
+def bench(request: pytest.FixtureRequest) -> Bench:
+    return Bench(*request.param)
+
+
+def test_third_statements_queue_in_their_order_and_all_commit(bench: Bench) -> None:
+    begun = [bench.open(read(5), "CREATE (:Order)") for _ in range(6)]
+    waiting = [bench.send(one, add(1)) for one in begun]
+    for place, one in enumerate(begun):
+        assert list(map(bench.answer, waiting[place:])) == [[[place + 1]]] + [WAITS] * (5 - place)
+        assert bench.end(one) == []
+    assert bench.do("MATCH (o:Order) RETURN count(o)") == [[6]]
+    assert not bench.leader.database.locks.are_used
+
+
+@pytest.mark.parametrize("told", [read(1), read(2), "MATCH (n:N {id: 2, x: 0}) CREATE (:Copy)"])
+def test_a_transaction_fails_if_an_answer_has_become_untrue(bench: Bench, told: str) -> None:
+    late = bench.open(told)
+    bench.do("MATCH (n:N) SET n.x = 7")
+    assert bench.answer(bench.send(late, "MATCH (n:N {id: 1}) SET n.x = 1")) == "Outdated"
+    assert bench.do(read(1)) == [[7]]
+
+
+def test_ids_times_and_random_values_survive_several_moves(bench: Bench) -> None:
+    made = "CREATE (n:New {u: randomUUID(), t: toString(datetime())})-[r:R]->() "
+    shown = "RETURN id(n), id(r), n.u, n.t"
+    one = bench.open()
+    told = bench.answer(bench.send(one, made + shown))
+    for node in range(3):
+        bench.do(add(node))
+        assert bench.answer(bench.send(one, add(node))) == [[2]]
+    assert bench.end(one) == []
+    assert bench.do("MATCH (n:New)-[r]->() " + shown) == told
+
+
+def test_an_open_result_goes_on_in_the_newer_state(bench: Bench) -> None:
+    one = bench.open()
+    result = bench.send(one, "MATCH (n:N) WHERE n.id < 4 RETURN n.x ORDER BY n.id", rows=2)
+    assert bench.answer(result) == [[0], [0]]
+    bench.do("MATCH (n:N) WHERE n.id > 1 SET n.x = n.id")
+    assert bench.answer(bench.send(one, add(3))) == [[4]]
+    bench.submit(pull := bench.request(Pull, cursor=result.id, rows=-1))
+    assert bench.answer(pull) == [[2], [3]]
+    assert bench.end(one) == []
+
+
+@pytest.mark.parametrize("count", [1, 3, 1_200])
+@pytest.mark.parametrize("ending", [Commit, Rollback])
+def test_merge_waits_for_unique_keys(bench: Bench, count: int, ending: Any) -> None:
+    merge = (
+        f"UNWIND range(100, {99 + count}) AS i MERGE (n:N {{id: i}}) "
+        "ON CREATE SET n.x = 1 ON MATCH SET n.x = 2 RETURN min(n.x)"
+    )
+    first, second = bench.open(merge), bench.open("CREATE (:Document)")
+    waiting = bench.send(second, merge)
+    assert bench.answer(waiting) == WAITS
+    assert bench.end(first, ending) == []
+    assert bench.answer(waiting) == [[2 if ending is Commit else 1]]
+    assert bench.end(second) == []
+
+
+@pytest.mark.parametrize("claim", ["CREATE (:N {id: 50.0})", "MATCH (n:N {id: 1}) SET n.id = 50"])
+def test_the_second_claim_of_a_key_is_told_of_the_constraint(bench: Bench, claim: str) -> None:
+    first = bench.open("CREATE (:N {id: 50})")
+    waiting = bench.send(bench.open("RETURN 1"), claim), bench.write(claim)
+    assert list(map(bench.answer, waiting)) == [WAITS] * 2
+    assert bench.end(first) == []
+    assert list(map(bench.answer, waiting)) == ["ConstraintValidationFailed"] * 2
+
+
+def test_autocommit_writes_wait_and_then_share_an_entry(bench: Bench) -> None:
+    holder = bench.open(add(1))
+    writes = [bench.write(add(node)) for node in (1, 2, 1, 1)]
+    assert list(map(bench.answer, writes)) == [WAITS, [[1]], WAITS, WAITS]
+    last, entries = bench.send(bench.open(), add(1)), len(bench.log)
+    assert bench.end(holder) == []
+    assert list(map(bench.answer, [*writes, last])) == [[[2]], [[1]], [[3]], [[4]], [[5]]]
+    assert len(bench.log) == entries + 2
+
+
+@pytest.mark.parametrize("is_refused", [False, True])
+def test_a_statement_waits_for_a_write_that_is_on_its_way(bench: Bench, is_refused: bool) -> None:
+    one = bench.open(read(5))
+    bench.write(add(1))
+    bench.leader.machine.turn()
+    waiting = bench.send(one, add(1))
+    assert not bench.leader.replies
+    if is_refused:
+        bench.leader.proposals()
+        machine = bench.leader.machine
+        machine.proposal_refused(machine.replica.version, RefusalReason.OVERLOADED)
+    assert bench.answer(waiting) == [[1 if is_refused else 2]]
+    assert bench.end(one) == []
+
+
+@pytest.mark.parametrize("size", [2, 4])
+def test_who_closes_a_cycle_is_refused_and_the_others_commit(bench: Bench, size: int) -> None:
+    ring = [bench.open(add(node)) for node in range(size)]
+    waiting = [bench.send(one, add((node + 1) % size)) for node, one in enumerate(ring)]
+    assert bench.answer(waiting[-1]) == "DeadlockDetected"
+    for node in reversed(range(size - 1)):
+        assert bench.answer(waiting[node]) == [[1 if node == size - 2 else 2]]
+        assert bench.end(ring[node]) == []
+
+
+def test_a_wide_statement_is_not_overtaken_and_causes_no_deadlock(bench: Bench) -> None:
+    holder, wide, young = bench.open(add(1)), bench.open(), bench.open("CREATE (:N {id: 50})")
+    all_three = bench.send(wide, "MATCH (n:N) WHERE n.id < 3 SET n.x = n.x + 10")
+    behind = bench.send(young, add(2))
+    assert bench.answer(behind) == WAITS
+    assert bench.answer(bench.send(holder, add(2))) == [[1]]
+    assert bench.end(holder) == bench.answer(all_three) == bench.end(wide) == []
+    assert bench.answer(behind) == [[12]]
+
+
+def test_a_busy_holder_keeps_its_locks_for_longer_but_not_for_ever(bench: Bench) -> None:
+    holder = bench.open("MATCH (n:N {id: 1}) SET n.x = n.x + 1")
+    waiting, start = bench.write(add(1)), bench.now
+    while bench.answer(waiting) == WAITS and bench.now < start + 50:
+        bench.send(holder, "RETURN 1")
+        bench.expire_locks(2)
+    assert bench.now == start + limits.LOCK_SECONDS_MAX
+    assert bench.end(holder) == [] and bench.do(read(1)) == [[2]]
+
+
+def test_a_wait_ends_with_the_waiters_timeout(bench: Bench) -> None:
+    holder = bench.open(add(1))
+    waiting = bench.send(bench.open(timeout_ms=500), add(1)), bench.write(add(1), timeout_ms=500)
+    bench.settle()
+    bench.expire_locks(1)
+    assert list(map(bench.answer, waiting)) == ["TransactionTimedOut"] * 2
+    assert bench.end(holder) == [] and not bench.leader.database.locks.are_used
+
+
+def test_all_waits_end_with_the_leadership(bench: Bench) -> None:
+    bench.open(add(1))
+    explicit, autocommit = bench.send(bench.open(add(2)), add(1)), bench.write(add(1))
+    bench.settle()
+    bench.lead(1)
+    assert bench.answer(explicit) == "LeaderSwitch"
+    assert bench.replies[autocommit.id].status is Status.NOT_LEADER
+    assert not bench.leader.database.locks.are_used and bench.do(read(1)) == [[0]]
+
+
+@pytest.mark.parametrize(("ending", "answer"), [(Rollback, [[1]]), (Commit, "Outdated")])
+def test_a_transaction_too_large_to_record_waits_but_does_not_move(
+    monkeypatch: pytest.MonkeyPatch, ending: Any, answer: Any
+) -> None:
+    monkeypatch.setattr(limits, "RECORDING_BYTES_MAX", 2_000)
+    bench = Bench(policy.ALWAYS, serializable=False)
+    holder, large = bench.open(add(1)), bench.open(*["CREATE ()"] * 3)
+    assert not bench.leader.executor.transactions.find(GATEWAY, large.id).recording._statements
+    waiting = bench.send(large, add(1))
+    bench.end(holder, ending)
+    assert bench.answer(waiting) == answer
+
+
+@pytest.mark.parametrize("rows", [1, 40])
+@pytest.mark.parametrize(
+    ("link", "copies"),
+    [
+        ("MERGE (a)-[:R {i: i}]->(b)", 1),
+        ("MERGE (a)-[:R]->(:Leaf {i: i})", 1),
+        ("MERGE (c:Leaf {i: i}) MERGE (a)-[:R]->(c)", 1),
+        ("CALL apoc.merge.relationship(a, 'R', {i: i}, {}, b) YIELD rel", 1),
+        ("CREATE (c:Leaf) MERGE (a)-[:R]->(c)", 2),
+    ],
+)
+def test_merges_of_relationships_wait_if_they_could_find_each_other(
+    link: str, copies: int, rows: int
+) -> None:
+    query = f"MATCH (a:N {{id: 1}}), (b:N {{id: 2}}) UNWIND range(1, {rows}) AS i {link} RETURN 1"
+    for way in (policy.ALWAYS, policy.NEVER):
+        bench = Bench(way, serializable=False)
+        first, second = bench.open(query), bench.open("RETURN 1")
+        assert (bench.answer(bench.send(second, query)) == WAITS) == (copies == 1)
+        assert bench.end(first) == bench.end(second) == []
+        assert bench.do("RETURN COUNT { ()-->() }") == [[copies * rows]]
+
+
+@pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER])
+@pytest.mark.parametrize("link", ["(a)-[:R]->(c)", "(c)-[:R]->(a)"])
+@pytest.mark.parametrize(("clause", "copies"), [("MERGE", 1), ("CREATE", 2)])
+def test_a_merge_to_a_node_that_an_earlier_statement_merged_is_not_doubled(
+    way: policy.Policy, link: str, clause: str, copies: int
+) -> None:
+    bench = Bench(way, serializable=False)
+    leaf, attach = f"{clause} (:Leaf)", f"MATCH (a:N {{id: 1}}), (c:Leaf) MERGE {link}"
+    first, second = bench.open(leaf, attach), bench.open(leaf)
+    attaching = bench.send(second, attach)
+    bench.end(first)
+    assert bench.answer(attaching) == ("Outdated" if copies == 1 else [])
+    bench.end(second)
+    assert bench.do("RETURN COUNT { ()-->() }") == [[copies]]

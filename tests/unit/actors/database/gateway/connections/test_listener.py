@@ -1,0 +1,39 @@
+"""Ports: shared by processes of one gateway, and by nobody else."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.database.gateway.connections.admission import Admission
+from rayft.actors.database.gateway.connections.listener import Listener, is_http
+
+
+def listener() -> Listener:
+    admission = Admission(strangers_max=9, clients_max=9, clients_per_address_max=9)
+    return Listener(DEFAULT_BOLT, admission, lambda visitor, first, encrypted: asyncio.Protocol())
+
+
+@pytest.mark.parametrize("theirs_is_shared", [True, False])
+def test_a_port_of_another_database_is_not_shared(theirs_is_shared: bool) -> None:
+    async def test() -> None:
+        theirs, first, second = listener(), listener(), listener()
+        port = await theirs.open("127.0.0.1", 0, shared=theirs_is_shared)
+        with pytest.raises(OSError):
+            await first.open("127.0.0.1", port, shared=True, first=True)
+        theirs.close()
+        assert await first.open("127.0.0.1", port, shared=True, first=True) == port
+        assert await second.open("127.0.0.1", port, shared=True, first=False) == port
+        first.close()
+        second.close()
+
+    asyncio.run(test())
+
+
+@pytest.mark.parametrize(
+    ("first", "http"), [(b"GET /", True), (b"P", True), (b"\x60", False), (b"\x16\x03", False)]
+)
+def test_the_first_byte_tells(first: bytes, http: bool) -> None:
+    assert is_http(first) is http

@@ -1,0 +1,312 @@
+"""Logins with OIDC tokens, from an issuer that the tests start."""
+
+from __future__ import annotations
+
+import asyncio
+import time
+import uuid
+from collections.abc import Iterator
+from dataclasses import asdict, replace
+from typing import Any
+from unittest import mock
+
+import jwt
+import neo4j
+import pytest
+from bolt_cluster import BoltCluster
+from neo4j.auth_management import AuthManagers, ExpiringAuth
+from neo4j.exceptions import AuthError, Forbidden, TokenExpired
+from structlog.testing import CapturingLogger
+from token_issuer import AUDIENCE, Issuer
+
+import rayft
+from rayft.actors.base.config import ConfigurationError
+from rayft.actors.base.errors import NotDone
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings, OidcSettings
+from rayft.actors.database.gateway.http.query_api import _token
+from rayft.actors.database.gateway.security import issuer_keys
+from rayft.actors.database.gateway.security.tokens import TokenVerifier
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.launch.authentication_options import read_authentication_options
+from rayft.bolt import status as codes
+
+ADMIN = ("ada", "first")
+
+
+@pytest.fixture(scope="module")
+def running() -> Iterator[Issuer]:
+    with pytest.MonkeyPatch.context() as patch, Issuer() as issuer:
+        patch.setattr(issuer_keys, "DISTANCE_SECONDS", 0.0)
+        yield issuer
+
+
+@pytest.fixture
+def issuer(running: Issuer) -> Issuer:
+    running.asked.clear()
+    running.answers.clear()
+    running.may_answer.set()
+    return running
+
+
+class Verifier:
+    """A ``TokenVerifier`` whose clock the test moves."""
+
+    def __init__(self, issuer: Issuer, **settings: Any) -> None:
+        self.now = 0.0
+        given = replace(OidcSettings(issuer.url, [AUDIENCE]), **settings)
+        self.tokens = TokenVerifier(given, lambda: self.now)
+
+    def user(self, token: Any) -> tuple[str, tuple[str, ...]]:
+        user = asyncio.run(self.tokens.log_on(token)).token_user
+        return user.name, user.roles
+
+
+def test_names_and_roles_come_from_claims(issuer: Issuer) -> None:
+    plain = Verifier(issuer)
+    groups = ["reader", "/a path", 7, "PUBLIC"]
+    assert plain.user(issuer.token(groups=groups)) == ("kay", ("reader",))
+    assert plain.user(issuer.token(groups="editor", aud=["x", AUDIENCE])) == ("kay", ("editor",))
+    mapped = Verifier(
+        issuer,
+        username_claim="https://example.org/mail",
+        groups_claim="realm_access.roles",
+        group_to_role={"/staff": ["reader", "shop"]},
+    )
+    claims = {"https://example.org/mail": "k@x", "realm_access": {"roles": ["/staff", "admin"]}}
+    assert mapped.user(issuer.token(**claims)) == ("k@x", ("reader", "shop"))
+
+
+def test_tokens_that_are_not_valid(issuer: Issuer) -> None:
+    claims = jwt.decode(issuer.token(), options={"verify_signature": False})
+    head, _, signature = issuer.token().split(".")
+    reasons = {
+        "not a token": "not a JSON Web Token",
+        None: "not a JSON Web Token",
+        jwt.encode(claims, None, "none"): "algorithm",
+        jwt.encode(claims, "a shared secret of sufficient length", "HS256"): "algorithm",
+        f"{head}.{issuer.token(sub='ada').split('.')[1]}.{signature}": "no key",
+        issuer.token(iss="https://example.org"): "another issuer",
+        issuer.token(aud="other"): "another audience",
+        issuer.token(aud="other", exp=1): "another audience",
+        issuer.token(aud=None): "aud",
+        issuer.token(exp=None): "exp",
+        issuer.token(exp="soon"): "exp",
+        issuer.token(nbf=time.time() + 3000): "not yet valid",
+        issuer.token(sub=None): "user's name",
+        issuer.token(sub="a\nb"): "user's name",
+    }
+    verifier = Verifier(issuer)
+    for token, reason in reasons.items():
+        with pytest.raises(RequestFailed, match=reason) as refusal:
+            verifier.user(token)
+        assert refusal.value.code == codes.UNAUTHORIZED
+    with pytest.raises(RequestFailed) as refusal:
+        verifier.user(issuer.token(exp=time.time() - 1))
+    assert refusal.value.code == codes.TOKEN_EXPIRED
+
+
+def test_keys_are_kept_and_follow_the_issuers_rotation(issuer: Issuer) -> None:
+    verifier = Verifier(issuer, jwks_uri=f"{issuer.url}/keys")
+    for _ in range(3):
+        verifier.user(issuer.token())
+    assert issuer.asked == ["/keys"]
+    issuer.add_key("second")
+    issuer.add_key("third", "EdDSA")
+    withdrawn = issuer.token("second")
+    verifier.user(withdrawn)
+    verifier.user(issuer.token("third", with_id=False))
+    assert len(issuer.asked) == 2
+    del issuer.keys["second"]
+    verifier.now += issuer_keys.FRESH_SECONDS
+    with pytest.raises(RequestFailed, match="no key"):
+        verifier.user(withdrawn)
+
+
+def test_logins_that_come_together_share_one_fetch(issuer: Issuer) -> None:
+    tokens, token = Verifier(issuer).tokens, issuer.token()
+
+    async def together() -> list[Any]:
+        return await asyncio.gather(*(tokens.log_on(token) for _ in range(20)))
+
+    assert len(asyncio.run(together())) == 20
+    assert issuer.asked == ["/.well-known/openid-configuration", "/keys"]
+
+
+def test_kept_keys_count_for_a_day_while_the_issuer_is_down(issuer: Issuer) -> None:
+    verifier = Verifier(issuer)
+    verifier.user(issuer.token())
+    issuer.answers["/keys"] = 503, b""
+    verifier.now += issuer_keys.FRESH_SECONDS
+    verifier.user(issuer.token())
+    verifier.now += issuer_keys.KEPT_SECONDS_MAX
+    with pytest.raises(NotDone, match="does not give its keys"):
+        verifier.user(issuer.token())
+
+
+@pytest.mark.parametrize(
+    ("path", "answer"),
+    [
+        ("/keys", (200, b"<html>")),
+        ("/keys", (200, b'{"keys": 1}')),
+        ("/keys", (200, b" " * 2**20 + b"{}")),
+        ("/keys", (302, b"")),
+        ("/.well-known/openid-configuration", (200, b'{"issuer": "https://example.org"}')),
+        ("", None),
+    ],
+    ids=["html", "no keys", "too large", "redirect", "other issuer", "silent"],
+)
+def test_an_issuer_that_misbehaves(issuer: Issuer, path: str, answer: Any, monkeypatch) -> None:
+    issuer.answers[path] = answer
+    if answer is None:
+        monkeypatch.setattr(issuer_keys, "FETCH_SECONDS_MAX", 0.1)
+        issuer.may_answer.clear()
+    with pytest.raises(NotDone):
+        Verifier(issuer).user(issuer.token())
+
+
+def test_http_takes_a_token_as_it_is_or_in_base64() -> None:
+    for header in ("Bearer a.b.c", "bearer YS5iLmM="):
+        assert _token(header) == {"scheme": "bearer", "credentials": "a.b.c"}
+
+
+def options(enabled: bool = True, **flags: str) -> AuthenticationSettings:
+    return read_authentication_options(
+        auth_enabled=enabled,
+        auth_administrator_file=None,
+        environment={},
+        **{f"auth_oidc_{name}": value for name, value in flags.items()},
+    )
+
+
+def test_flags() -> None:
+    usual = {"issuer": "https://example.org/realm/", "audience": "a, b"}
+    mapping = '"cn=staff,dc=org" = reader, shop; ops=admin;'
+    settings = OidcSettings(**options(**usual, group_to_role=mapping).oidc)
+    assert settings.audience == ["a", "b"]
+    assert settings.discovery_url == "https://example.org/realm/.well-known/openid-configuration"
+    assert settings.group_to_role == {"cn=staff,dc=org": ["reader", "shop"], "ops": ["admin"]}
+    assert options().oidc is None
+    for said, flags in {
+        "--auth_enabled": {**usual, "enabled": False},
+        "audience": {"issuer": usual["issuer"]},
+        "without https": {**usual, "jwks_uri": "http://example.org/keys"},
+        "not an https URL": {**usual, "issuer": "example.org"},
+        "not a group with its roles": {**usual, "group_to_role": "staff"},
+        "empty": {**usual, "group_to_role": ";"},
+    }.items():
+        with pytest.raises(ConfigurationError, match=said):
+            options(**flags)
+
+
+# --------------------------------------------------------------------- through drivers
+
+
+@pytest.fixture(scope="module")
+def cluster(running: Issuer) -> Iterator[BoltCluster]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(passwords, "_LOG_N", 4)
+        first = (ADMIN[0], passwords.hash_password(ADMIN[1]))
+        oidc = asdict(OidcSettings(running.url, [AUDIENCE]))
+        with BoltCluster(1, AuthenticationSettings(True, first, oidc)) as found:
+            yield found
+
+
+def expire_logins(cluster: BoltCluster) -> None:
+    def expire() -> None:
+        for client in cluster.routers[1].clients.values():
+            client.login = replace(client.login, expires=0.0)
+
+    cluster.do(expire)
+
+
+def values(driver: neo4j.Driver, query: str) -> list[list[Any]]:
+    return [record.values() for record in driver.execute_query(query).records]
+
+
+def test_a_tokens_roles_count_as_they_are_now(cluster: BoltCluster, issuer: Issuer) -> None:
+    auth = neo4j.bearer_auth(issuer.token(groups=["reader", "authors"]))
+    with cluster.driver(scheme="neo4j", auth=auth) as kay, cluster.driver(auth=ADMIN) as ada:
+        assert values(kay, "SHOW CURRENT USER YIELD user, roles") == [["kay", ["reader"]]]
+        with pytest.raises(Forbidden):
+            values(kay, "CREATE (:Note)")
+        values(ada, "CREATE ROLE authors AS COPY OF editor")
+        assert values(kay, "CREATE (:Note) RETURN 1") == [[1]]
+        assert values(kay, "SHOW TRANSACTIONS YIELD username RETURN DISTINCT username") == [["kay"]]
+        with pytest.raises(neo4j.exceptions.ClientError, match="no password here"):
+            values(kay, "ALTER CURRENT USER SET PASSWORD FROM 'a' TO 'b'")
+
+
+def test_a_token_is_not_the_user_with_a_password(cluster: BoltCluster, issuer: Issuer) -> None:
+    auth = neo4j.bearer_auth(issuer.token(sub="ada", groups=["reader"]))
+    with cluster.driver(auth=auth) as driver, pytest.raises(Forbidden, match="with a password"):
+        values(driver, "RETURN 1")
+    auth = neo4j.bearer_auth(issuer.token(aud="other"))
+    with cluster.driver(auth=auth) as driver, pytest.raises(AuthError):
+        values(driver, "RETURN 1")
+
+
+def test_clients_fetch_a_new_token_when_theirs_expires(
+    cluster: BoltCluster, issuer: Issuer
+) -> None:
+    issued: list[str] = []
+
+    def fetch() -> str:
+        issued.append(issuer.token(groups=["reader"], jti=str(len(issued))))
+        return issued[-1]
+
+    manager = AuthManagers.bearer(lambda: ExpiringAuth(neo4j.bearer_auth(fetch())))
+    with (
+        cluster.driver(auth=manager, initial_retry_delay=0.01) as managed,
+        cluster.driver(auth=neo4j.bearer_auth(fetch())) as fixed,
+        rayft.connect(f"bolt://{cluster.address()}", auth=fetch) as handle,
+    ):
+        assert values(managed, "RETURN 1") == values(fixed, "RETURN 1") == [[1]]
+        assert len(issued) == 3
+        expire_logins(cluster)
+        with pytest.raises(TokenExpired):
+            values(fixed, "RETURN 1")
+        assert values(managed, "RETURN 1") == [[1]]
+        assert handle.query("RETURN 1 AS x").single()["x"] == 1
+        assert len(issued) == 5
+
+
+def test_a_token_may_have_as_many_groups_as_entra_sends(
+    cluster: BoltCluster, issuer: Issuer
+) -> None:
+    token = issuer.token(groups=["reader", *(str(uuid.UUID(int=n)) for n in range(200))])
+    with cluster.driver(auth=neo4j.bearer_auth(token)) as driver:
+        assert values(driver, "RETURN 1") == [[1]]
+
+
+def test_a_top_level_path_of_keycloak_is_mapped_by_its_name(issuer: Issuer) -> None:
+    verifier = Verifier(issuer, group_to_role={"analysts": ["reader"], "ops": ["admin"]})
+    token = issuer.token(groups=["/analysts", "/guests/ops"])
+    assert verifier.user(token) == ("kay", ("reader",))
+    assert Verifier(issuer).user(issuer.token(groups=["/admin"])) == ("kay", ())
+
+
+def test_groups_without_a_role_are_logged_once(cluster: BoltCluster, issuer: Issuer) -> None:
+    auth = neo4j.bearer_auth(issuer.token(groups=["reader", "raeder", "/a path"]))
+    with mock.patch("rayft.actors.database.gateway.security.tokens.log", CapturingLogger()) as log:
+        for _ in range(2):
+            with cluster.driver(auth=auth) as driver:
+                driver.verify_connectivity()
+    assert [call.kwargs["groups"] for call in log.calls] == [["/a path", "raeder"]]
+
+
+def test_renaming_a_role_lifts_no_denial_of_a_token(cluster: BoltCluster, issuer: Issuer) -> None:
+    auth = neo4j.bearer_auth(issuer.token(groups=["reader", "interns"]))
+    with cluster.driver(auth=auth) as kay, cluster.driver(auth=ADMIN) as ada:
+        values(ada, "CREATE (:Staff {pay: 1})")
+        values(ada, "CREATE ROLE interns AS COPY OF editor")
+        for statement in (
+            "DENY READ {pay} ON GRAPH * TO interns",
+            "RENAME ROLE interns TO trainees",
+            "RENAME ROLE trainees TO juniors",
+            "CREATE ROLE interns",
+        ):
+            values(ada, statement)
+            assert values(kay, "MATCH (s:Staff) RETURN s.pay") == [[None]], statement
+        with pytest.raises(Forbidden):
+            values(kay, "CREATE ()")

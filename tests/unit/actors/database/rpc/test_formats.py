@@ -1,0 +1,200 @@
+"""Formats: what older versions have written is read for ever, and they are sent what they read.
+
+The bytes below were written by the version that had the format. Never change them.
+"""
+
+from __future__ import annotations
+
+import pickle
+from typing import Any
+
+import pytest
+from machines import Machines
+
+from rayft.actors.base import formats
+from rayft.actors.base.errors import Outdated
+from rayft.actors.database.databases.directory import DatabaseRecord, DirectoryChange
+from rayft.actors.database.rpc.codec import decode_requests, encode_requests
+from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.rpc.requests import Commit, Pull, Unknown
+from rayft.actors.database.state_machine import log_commands
+from rayft.actors.database.state_machine.log_commands import (
+    ClusterNamed,
+    DatabasesChanged,
+    DigestAsked,
+    FormatRaised,
+    LogArchived,
+    RestoreEnded,
+    TransactionId,
+    Transactions,
+)
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.storage.snapshots import SnapshotMeta
+from rayft.actors.raft.messages import Entry, EntryKind
+from rayft.graph.errors import CorruptionError, GraphError
+
+CLUSTER = "0123456789abcdef" * 2
+DIRECTORY = "fedcba9876543210"
+
+# Server 2 in its life 7 says "hello".
+ENVELOPES = {
+    1: "02020000000700000000000000" + CLUSTER + DIRECTORY + "0500000068656c6c6f",
+    2: "032900020000000700000000000000" + CLUSTER + DIRECTORY + "02000500000068656c6c6f",
+}
+ENTRIES = {
+    1: [
+        ("0102" + CLUSTER.encode().hex(), ClusterNamed(CLUSTER)),
+        ("0103", DigestAsked()),
+        ("0101000000000300000061" + "6263", Transactions((), (b"abc",))),
+    ],
+    2: [
+        ("010a0200", FormatRaised(2)),
+        ("0102" + CLUSTER.encode().hex() + "0200", ClusterNamed(CLUSTER, 2)),
+    ],
+    3: [
+        ("010a0300", FormatRaised(3)),
+        ("0102" + CLUSTER.encode().hex() + "0300", ClusterNamed(CLUSTER, 3)),
+        ("010d" + "0900000000000000" + "e803000000000000", LogArchived(9, 1_000)),
+    ],
+    4: [
+        (
+            "010f0100000007000000" + "01010000000003000000616263",
+            Transactions((), (b"abc",), (), (7,)),
+        ),
+        (
+            "0110" + "00" * 24 + b'[[[8,"abc"]],[7],null]'.hex(),
+            DatabasesChanged(
+                DirectoryChange((DatabaseRecord(8, "abc"),), (7,)), TransactionId(0, 0, 0)
+            ),
+        ),
+        ("0111" + "0000000007000000", DigestAsked((0, 7))),
+        (
+            "0112" + CLUSTER + "09" + "00" * 31 + "07000000",
+            RestoreEnded(CLUSTER, 9, TransactionId(0, 0, 0), 7),
+        ),
+    ],
+}
+
+
+@pytest.mark.parametrize("format", ENVELOPES)
+def test_messages_of_each_format(format: int) -> None:
+    older = Sender(2, 7, CLUSTER, DIRECTORY, newest=format)
+    receiver = Sender(1, 1, CLUSTER)
+    older.met(1, 1, "", (), formats.NEWEST)
+    assert older.seal([b"hello"], 1).hex() == ENVELOPES[format]
+    assert receiver.open(bytes.fromhex(ENVELOPES[format]), {}) == [b"hello"]
+    assert Sender.sender_of(bytes.fromhex(ENVELOPES[format])) == 2
+
+
+def test_a_peer_is_sent_what_it_reads() -> None:
+    old, new = Sender(1, 1, CLUSTER, newest=1), Sender(2, 1, CLUSTER)
+    new.met(1, 1, "", (), 1)
+    old.met(2, 1, "", (), 2)
+    assert old.open(new.seal([b"x"], 1), {}) == [b"x"]
+    assert new.open(old.seal([b"y"], 2), {}) == [b"y"]
+    refusals: dict[int, str] = {}
+    new.met(1, 2, "", (), 2)  # it was upgraded, and goes back once more
+    assert old.open(new.seal([b"x"], 1), refusals) == []
+    assert refusals == {2: "speaks message format 3, this server speaks up to 2"}
+
+
+def test_a_head_that_has_grown_is_read() -> None:
+    sealed = bytearray.fromhex(ENVELOPES[2])
+    size = int.from_bytes(sealed[1:3], "little")
+    sealed[size:size] = b"news of a later version"
+    sealed[1:3] = (size + 23).to_bytes(2, "little")
+    assert Sender(1, 1, CLUSTER).open(bytes(sealed), {}) == [b"hello"]
+
+
+def test_the_format_that_all_members_read() -> None:
+    sender = Sender(1, 1, CLUSTER, newest=2)
+    sender.set_members({1: "", 2: "", 3: ""})
+    assert sender.common_format == 1  # nobody knows what the others read
+    sender.met(2, 1, "", (), 2)
+    assert (sender.common_format, sender.all_alike) == (1, True)
+    sender.met(3, 1, "", (), 1)
+    assert (sender.common_format, sender.all_alike) == (1, False)
+    sender.open(bytes.fromhex(ENVELOPES[2]).replace(b"\x02\0\0\0\x07", b"\x03\0\0\0\x07"), {})
+    assert (sender.common_format, sender.all_alike) == (2, True)
+    sender.format_in_force = 2
+    assert sender.is_outdated(1) and not sender.is_outdated(2)
+
+
+@pytest.mark.parametrize("format", ENTRIES)
+def test_log_entries_of_each_format(format: int) -> None:
+    for written, command in ENTRIES[format]:
+        assert log_commands.decode(bytes.fromhex(written)) == command
+        if format > 1:
+            with pytest.raises((CorruptionError, Outdated), match=r"upgrade|install the version"):
+                Replica(format - 1).apply(entry(1, bytes.fromhex(written)))
+
+
+def entry(index: int, data: bytes) -> Entry:
+    return Entry(index, 1, EntryKind.COMMAND, data)
+
+
+def test_snapshots_say_no_more_than_the_log() -> None:
+    replica = Replica()
+    replica.apply(entry(1, log_commands.encode_cluster(CLUSTER)))
+    captured = replica.capture()
+    assert captured is not None
+    fields = captured[0].fields()
+    assert fields["format"] == 3 and "log_format" not in fields  # the version before reads it
+    replica.apply(entry(2, log_commands.encode_format(2)))
+    captured = replica.capture()
+    assert captured is not None
+    meta, root = captured
+    assert (meta.fields()["format"], meta.fields()["log_format"]) == (4, 2)
+    assert "database" not in meta.fields()
+    later = Replica()
+    later.restore(SnapshotMeta(**meta.fields()), root)
+    assert later.format == 2
+    later.apply(entry(3, log_commands.encode_format(3)))
+    captured = later.capture()
+    assert captured is not None and captured[0].fields()["format"] == 5
+
+
+def test_a_server_that_cannot_read_the_log_says_so() -> None:
+    with pytest.raises(Outdated, match="install the version"):
+        Replica().apply(entry(1, log_commands.encode_format(formats.NEWEST + 1)))
+
+
+def test_what_needs_a_newer_format_is_refused_for_a_while() -> None:
+    formats.require(2, 2, "This")
+    with pytest.raises(GraphError, match=r"This cannot be written yet.*Nothing") as error:
+        formats.require(2, 1, "This")
+    assert error.value.code.startswith("Neo.TransientError")
+
+
+def test_values_that_came_later_are_written_when_all_servers_read_them() -> None:
+    machines = Machines()
+    leader = machines.lead(1)
+    new, plain = "CREATE ({v: vector([1, 2], 2, FLOAT32)})", "CREATE ({v: [1, 2]})"
+    leader.machine.replica.format = 1
+    requests = [machines.write(query) for query in (plain, new, "CREATE ({v: [uuid()]})", plain)]
+    failed = [Status.FAILED, Status.FAILED]
+    assert machines.done(*requests) == [Status.DONE, *failed, Status.DONE]
+    leader.machine.replica.format = 2
+    assert machines.done(machines.write(new)) == [Status.DONE]
+    assert machines.nodes(1) == machines.nodes(2) == 3
+
+
+def test_introductions_of_other_versions() -> None:
+    here = Introduction("server", 2, 7, None, format=2, version="1.2")
+    state: list[Any] = here.__getstate__()  # type: ignore[assignment]
+    old, newer = Introduction.__new__(Introduction), Introduction.__new__(Introduction)
+    old.__setstate__(state[:9])  # before there were formats
+    newer.__setstate__([*state, "more"])
+    assert (old.format, old.version, old.server_id) == (1, "", 2)
+    assert newer == here == pickle.loads(pickle.dumps(here))
+    described = {"kind": "server", "server_id": 2, "incarnation": 7, "of a later version": 1}
+    assert Introduction.of(None, described).incarnation == 7
+
+
+def test_an_operation_of_a_newer_gateway_does_not_spoil_the_others() -> None:
+    older = encode_requests([Commit(id=1, transaction=1), Pull(id=2, cursor=1)], 3)
+    data = bytearray(older)
+    data[16] = 50
+    assert list(map(type, decode_requests(bytes(data)))) == [Unknown, Pull]

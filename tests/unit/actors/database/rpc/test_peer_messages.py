@@ -1,0 +1,90 @@
+"""Notes between servers: there and back, told from Raft's messages, and damage is refused."""
+
+from __future__ import annotations
+
+import struct
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from little_cluster import LittleCluster
+
+from rayft.actors.database.rpc.peer_messages import (
+    Connected,
+    DigestFound,
+    DiskRoom,
+    EmptyEntryWanted,
+    FreshnessAsked,
+    FreshnessTold,
+    ImageChunk,
+    ImageWanted,
+    Note,
+    decode_note,
+    encode_note,
+    is_note,
+)
+from rayft.actors.database.server.event_loop import FromPeer
+from rayft.actors.raft import codec
+from rayft.actors.raft.messages import VoteRequest
+
+U32, U64 = st.integers(0, 2**32 - 1), st.integers(0, 2**64 - 1)
+NOTES = st.one_of(
+    st.builds(DigestFound, U64, st.binary(min_size=16, max_size=16)),
+    st.builds(ImageWanted, U64, U64, U64, U64),
+    st.builds(ImageChunk, U64, U64, U64, U64, st.binary(max_size=40)),
+    st.builds(DiskRoom, U64),
+    st.builds(EmptyEntryWanted, U64),
+    st.builds(FreshnessAsked, U32, U32),
+    st.builds(FreshnessTold, U32, U64, U32),
+    st.builds(Connected, st.lists(st.tuples(U32, U64), max_size=5).map(tuple), U64),
+)
+
+
+@given(NOTES)
+def test_there_and_back(note: Note) -> None:
+    data = encode_note(note)
+    assert is_note(data)
+    assert decode_note(data) == note
+
+
+@given(NOTES)
+def test_cut_short_is_refused(note: Note) -> None:
+    data = encode_note(note)
+    whole = 33 if isinstance(note, ImageChunk) else len(data)
+    for size in range(whole):
+        with pytest.raises(ValueError, match="damaged"):
+            decode_note(data[:size])
+
+
+@given(st.binary(max_size=60))
+def test_noise_is_refused_or_is_a_note(data: bytes) -> None:
+    try:
+        assert encode_note(decode_note(data)) == data
+    except ValueError:
+        pass
+
+
+def test_older_versions_read_a_question_as_one_number_and_return_it() -> None:
+    asked = encode_note(FreshnessAsked(7, term=3))
+    (number,) = struct.unpack("<Q", asked[1:])
+    answer = struct.pack("<BQQ", 0xD6, number, 99)
+    assert decode_note(answer) == FreshnessTold(7, 99, unconfirmed=3)
+    # What they ask, and how they want to be answered.
+    assert decode_note(struct.pack("<BQ", 0xD5, 7)) == FreshnessAsked(7, term=0)
+    assert encode_note(FreshnessTold(7, 99)) == struct.pack("<BQQ", 0xD6, 7, 99)
+
+
+def test_rafts_messages_are_none() -> None:
+    assert not is_note(codec.encode(VoteRequest(1, 2, 3, 4, 5)))
+    assert not is_note(b"")
+
+
+def test_a_server_drops_what_it_cannot_read() -> None:
+    cluster = LittleCluster()
+    leader = cluster.leader()
+    other = next(s for s in cluster.servers.values() if s is not leader)
+    dropped = leader.core.dropped
+    leader.inbox.post(FromPeer(other.assembly.sender.seal([b"\xd1 cut short", b"\xd2"])))
+    cluster.settle()
+    assert leader.core.dropped == dropped + 2
+    assert leader.leads

@@ -1,0 +1,54 @@
+"""A server's pulse, as another process sees it."""
+
+from __future__ import annotations
+
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from rayft.actors.database.rpc.pulse import Beat, PulseReader
+
+PROGRAM = """
+import pathlib, sys
+from rayft.actors.database.rpc.pulse import Pulse
+sys.platform = sys.argv[1]
+pulse = Pulse(pathlib.Path(sys.argv[2]))
+print(pulse.path, flush=True)
+input()
+pulse.write(1, 2, 3, 4)
+input()
+"""
+
+
+def eventually(probe: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + 60
+    while not probe():
+        assert time.monotonic() < deadline
+        time.sleep(0.005)
+
+
+@pytest.mark.parametrize("platform", sorted({sys.platform, "darwin"}))
+def test_a_stopped_or_dead_process_is_not_running(platform: str, tmp_path: Path) -> None:
+    command = [sys.executable, "-c", PROGRAM, platform, str(tmp_path)]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as server:
+        assert server.stdin is not None and server.stdout is not None
+        try:
+            pulse = PulseReader(server.stdout.readline().decode().strip(), server.pid)
+            assert pulse.read() == Beat(0, 0, 0, 0)
+            server.stdin.write(b"\n")
+            server.stdin.flush()
+            eventually(lambda: pulse.read() == Beat(1, 2, 3, 4))
+            assert pulse.is_running()
+            server.send_signal(signal.SIGSTOP)
+            eventually(lambda: not pulse.is_running())
+            server.send_signal(signal.SIGCONT)
+            eventually(pulse.is_running)
+        finally:
+            server.kill()
+        eventually(lambda: not pulse.is_running())  # a zombie
+    assert not pulse.is_running()

@@ -1,0 +1,118 @@
+"""Typed requests and replies as bytes: round trips, other versions, and damage."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+from msgspec import msgpack, structs
+
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.codec import (
+    KINDS,
+    decode_replies,
+    decode_requests,
+    encode_replies,
+    encode_requests,
+)
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import TokenUser
+
+PREFIX = bytes(8)
+STATEMENT = requests.Statement("RETURN 'é'", b"\xa0", 3, 1000, 2, 5)
+
+
+def filled(kind, **given):
+    """A request in which every field has a value of its own."""
+    values = {}
+    for number, field in enumerate(structs.fields(kind), 1):
+        other = {bool: True, int: number + 10, bytes: b"\xa0", str: field.name, list[str]: ["a"]}
+        other |= {list[str] | None: ["b"], TokenUser | None: TokenUser("ada", ("reader",))}
+        values[field.name] = other.get(field.type, STATEMENT)
+    return kind(**{**values, "legacy": False, **given})
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_every_field_arrives(kind):
+    assert decode_requests(encode_requests([filled(kind)] * 2)) == [filled(kind)] * 2
+
+
+SINCE_FORMAT_4 = (
+    requests.Release,
+    requests.QueryStatistics,
+    requests.Vouch,
+    requests.FreeMemory,
+    requests.EraseDeletedData,
+    requests.FindDatabase,
+    requests.ShowDatabases,
+    requests.ShowBranches,
+    requests.ShowPast,
+    requests.ChangeDatabases,
+)
+
+
+@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind not in SINCE_FORMAT_4])
+def test_a_server_of_format_3_is_asked_the_same(kind):
+    since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}
+    of_all = {"database": "", "impersonated": "", "token_user": None}
+    if kind is requests.Begin:
+        of_all |= {"catalog_only": False}
+    if kind is requests.ShowUsers:
+        of_all |= {"wanted": "users", "users": [], "roles": []}
+    if kind is requests.ShowMyself:
+        of_all |= {"with_privileges": False, "calls": []}
+    request = filled(kind, **of_all, **(since_format_4 if kind is requests.Begin else {}))
+    data = encode_requests([request], 3)
+    assert not data.startswith(PREFIX)
+    assert decode_requests(data) == [structs.replace(request, legacy=True)]
+
+
+@pytest.mark.parametrize("legacy", [False, True])
+@pytest.mark.parametrize("mark", ["committed", "stale"])
+def test_a_reply_has_the_form_of_its_request(legacy, mark):
+    reply = Reply(1, Status.MORE, 2, 3, b"4", b"5", **{mark: True})
+    data = encode_replies([reply.answering(requests.Pull(cursor=1, attempt=6, legacy=legacy))])
+    assert data.startswith(PREFIX) is not legacy
+    assert decode_replies(data) == [reply]
+
+
+def test_what_a_newer_version_adds_is_skipped():
+    newer = [{"kind": 3, "id": 1, "cursor": 2, "new": [1]}, {"kind": 99, "id": 2, "attempt": 5}]
+    assert decode_requests(PREFIX + msgpack.encode(newer)) == [
+        requests.Pull(id=1, cursor=2),
+        requests.Unknown(id=2, attempt=5),
+    ]
+    fields = [1, 0, 2, 0, b"", b"", b"", 3, False, False, False, False, "", 0, "new"]
+    assert decode_replies(PREFIX + msgpack.encode([fields])) == [
+        Reply(1, Status.DONE, 2, attempt=3)
+    ]
+
+
+def test_a_message_that_is_cut_short_is_refused():
+    message = encode_requests([filled(requests.Begin)])
+    for size in range(1, len(message)):
+        with pytest.raises(ValueError, match=r"damaged|shorter"):
+            decode_requests(message[:size])
+
+
+@given(st.binary(max_size=200), st.sampled_from([b"", PREFIX]))
+def test_noise_raises_nothing_but_value_errors(data, prefix):
+    for decode in (decode_requests, decode_replies):
+        try:
+            assert isinstance(decode(prefix + data), list)
+        except ValueError:
+            pass
+
+
+def test_tags_on_the_wire_do_not_change():
+    tags = {kind.__struct_config__.tag: kind.__name__ for kind in KINDS}
+    assert " ".join(f"{tag}:{name}" for tag, name in sorted(tags.items())) == (
+        "1:Begin 2:Run 3:Pull 4:Discard 5:Commit 6:Rollback 7:Release 8:Cancel 9:Outcome 10:Settle "
+        "11:ReadPart 12:ShowTransactions 13:Terminate 14:QueryStatistics "
+        "20:RaftInfo 21:StorageInfo 22:Administer "
+        "23:Restart 24:Vouch 28:FreeMemory 29:EraseDeletedData "
+        "30:Backup 31:BackupLog 32:Restore 33:ChangeLog 34:Register 35:SetLanguage "
+        "36:ShowLanguage 37:FindDatabase 38:ShowDatabases 39:ChangeDatabases "
+        "40:Identify 41:ShowUsers 42:ShowMyself 43:ChangeUsers 44:ChangeOwnPassword 45:ShowBranches"
+        " 50:ShowPast"
+    )

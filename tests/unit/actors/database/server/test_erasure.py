@@ -1,0 +1,190 @@
+"""ERASE DELETED DATA, and a full disk, on real files. ``tests/life`` has them on clusters."""
+
+from __future__ import annotations
+
+import gc
+import os
+import struct
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+from little_cluster import LittleCluster
+
+import rayft
+from rayft.actors.base import limits
+from rayft.actors.database.databases.changes import CreateDatabase, DropDatabase, encode_change
+from rayft.actors.database.gateway.cluster.caller import value_of
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replies import Status
+from rayft.actors.database.server.repair import erasure
+from rayft.actors.database.state_machine.log_commands import LogArchived
+from rayft.actors.database.storage.disk import FileDisk
+from rayft.graph.storage.digest import digest
+
+NUMBER = 0x1122334455667788
+SECRETS = b"secret", struct.pack("<q", NUMBER)
+FILL = (
+    "UNWIND range(1, 5000) AS i WITH i, CASE i WHEN 7 THEN 'secret' ELSE 'open' END + i AS text "
+    f"CREATE (n:N {{i: i, text: text, list: [text], number: {NUMBER} + 1000 * (i - 7)}}) "
+    "CREATE (n)-[:R {text: text}]->(n)"
+)
+DELETE = "MATCH (n:N {i: 7}) DETACH DELETE n"
+
+
+def run(cluster: LittleCluster, query: str, **fields: Any) -> None:
+    reply = cluster.write(query, **fields)
+    assert reply.status is Status.DONE, reply.body
+
+
+def change(cluster: LittleCluster, what: Any) -> None:
+    assert cluster.ask(requests.ChangeDatabases, change=encode_change(what)).status is Status.DONE
+
+
+def files_in(folder: Path) -> Iterator[Path]:
+    """The files in a folder, with those that have lost their names and are still open."""
+    yield from (path for path in folder.rglob("*") if path.is_file())
+    seen = set()
+    for link in list(Path("/proc/self/fd").glob("*")):
+        with suppress(OSError):
+            target = os.readlink(link)
+            if target.startswith(str(folder)) and "(deleted)" in target and target not in seen:
+                seen.add(target)
+                yield link
+
+
+def secrets_in(folder: Path) -> set[bytes]:
+    return {
+        secret for path in files_in(folder) for secret in SECRETS if secret in path.read_bytes()
+    }
+
+
+@pytest.fixture
+def cluster(tmp_path: Path) -> LittleCluster:
+    return LittleCluster(1, {1: FileDisk(tmp_path)}, log_size_snapshot_threshold=1_000)
+
+
+def test_deleted_values_leave_all_files_while_writes_go_on(
+    cluster: LittleCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(erasure, "GROWN_BYTES", 50_000)
+    for query in ("CREATE INDEX FOR (n:N) ON (n.text)", FILL):
+        run(cluster, query)
+    cluster.ask(requests.FreeMemory)
+    run(cluster, DELETE)
+    cluster.ask(requests.FreeMemory)
+    assert secrets_in(tmp_path) == set(SECRETS)
+    server, threads = cluster.leader(), []
+    server.assembly.upkeep._freeing._spawn = lambda _, task: threads.append(task)
+    request = cluster.submit(requests.EraseDeletedData)
+    assert cluster.pass_time(1.0, lambda: bool(threads))
+    run(cluster, "MATCH (n:N {i: 8}) SET n.text = 'meanwhile' CREATE (:N)")
+    expected = digest(server.view())
+    threads.pop()()
+    assert value_of(cluster.answer(request))[1] == []
+    gc.collect()
+    assert not secrets_in(tmp_path)
+    assert digest(server.view()) == digest(server.start().view()) == expected
+
+
+def test_a_witness_erases_its_copy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(limits, "SNAPSHOT_LEASE_SECONDS", 7.0)
+    cluster = LittleCluster(2, log_size_snapshot_threshold=1_000)
+    run(cluster, FILL)
+    witness = cluster.join()
+    witness.die()
+    witness.directory.set_witness(True)
+    witness.die()
+    witness.start()
+    cluster.ask(requests.Administer, "ADD SERVER 3 AT '10.0.0.3:7000' AS WITNESS")
+    cluster.pass_time(1.0)
+    witness.assembly.machine_thread.save_again()
+    cluster.pass_time(5.0)
+    run(cluster, DELETE)
+    assert any(b"secret" in data for path, data in witness.disk.files.items() if "blocks" in path)
+    index, _ = value_of(cluster.ask(requests.EraseDeletedData))
+    witness.assembly.dispatcher.submit(7, [requests.EraseDeletedData(id=999, after=index)])
+    assert value_of(cluster.answer(999, 30.0))[1] == []
+    assert not any(b"secret" in data for data in witness.disk.files.values())
+
+
+def test_the_statement_names_what_still_holds_values(tmp_path: Path) -> None:
+    with rayft.open(tmp_path) as db:
+
+        def holders_after(*statements: str) -> list[tuple[str, str]]:
+            for statement in statements:
+                db.query(statement).consume()
+            return [(row[0], row[1]) for row in db.query("ERASE DELETED DATA FROM shop")]
+
+        with pytest.raises(Exception, match="shop"):
+            holders_after()
+        assert holders_after(
+            "CREATE DATABASE shop OPTIONS {pastRetention: '1 day', txLogEnrichment: 'FULL'}",
+            "USE shop CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]",
+            "USE shop CREATE (:N {i: 7, text: 'secret'}), (:N {text: 'open'})",
+            "USE shop CALL gds.graph.project('g', '*', '*')",
+            "CREATE BRANCH b FROM shop",
+            "CREATE BRANCH other FROM neo4j",
+            f"USE shop {DELETE}",
+        ) == [
+            ("branch", "shop@b"),
+            ("captured changes", "shop"),
+            ("past", "shop"),
+            ("projections", "shop"),
+        ]
+        assert not holders_after(
+            "DROP BRANCH b FROM shop",
+            "ALTER DATABASE shop REMOVE OPTION txLogEnrichment",
+            "USE shop CALL gds.graph.drop('g')",
+            "ERASE PAST OF shop",
+        )
+        assert (
+            len(list(db.query("USE shop CALL db.index.fulltext.queryNodes('words', 'open')"))) == 1
+        )
+    gc.collect()
+    assert not secrets_in(tmp_path)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_drop_frees_a_full_disk(cluster: LittleCluster, tmp_path: Path, restarts: bool) -> None:
+    def used() -> int:
+        return sum(path.stat().st_size for path in files_in(tmp_path))
+
+    change(cluster, CreateDatabase("large"))
+    run(cluster, FILL)  # it stays, in the same file
+    run(cluster, f"UNWIND range(1, 500) AS i CREATE ({{x: '{'x' * 1000}' + i}})", database="large")
+    server = cluster.leader()
+    server.disk.free_bytes = lambda: limits.DISK_FREE_BYTES_MIN // 4
+    cluster.pass_time(2.0)
+    if restarts:
+        server.start()
+        gc.collect()
+    for name in ("neo4j", "large"):
+        run(cluster, "MATCH (n) RETURN max(n.i), max(n.x)", database=name, rows=-1)
+    before = used()
+    change(cluster, DropDatabase("large"))
+    cluster.pass_time(4.0)
+    assert used() < before - 490_000
+    index = server.core.last_index
+    cluster.pass_time(5.0)
+    assert server.core.last_index == index  # nothing is left to free, so nothing is written
+    server.disk.free_bytes = lambda: 2**20
+    cluster.pass_time(0.2)
+    assert b"reserve" in cluster.write(DELETE).body
+
+
+@pytest.mark.parametrize("days", [0, 2])
+def test_an_archive_keeps_the_log_unless_it_was_given_up(
+    cluster: LittleCluster, tmp_path: Path, days: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(erasure, "ARCHIVE_SECONDS", 0.5)
+    run(cluster, "CREATE (:N {i: 7, text: 'secret'})")
+    run(cluster, DELETE)
+    replica = cluster.leader().machine.replica
+    replica.archived = LogArchived(1, 1000 * int(time.time() - days * 86_400))
+    _, holders = value_of(cluster.ask(requests.EraseDeletedData))
+    gc.collect()
+    assert ("archived" in str(holders)) == bool(secrets_in(tmp_path)) == (not days)

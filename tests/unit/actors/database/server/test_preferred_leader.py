@@ -1,0 +1,114 @@
+"""The leadership goes back to the server that the operator prefers, once that can lead."""
+
+from __future__ import annotations
+
+import threading
+from typing import Any
+
+import pytest
+from bolt_cluster import BoltCluster
+from little_cluster import LittleCluster
+
+from rayft.actors.database.server import preferred_leader
+
+
+def leader(cluster: LittleCluster) -> int:
+    found = [server.id for server in cluster.servers.values() if server.leads and not server.cut]
+    return found[0] if len(found) == 1 else 0
+
+
+def waits_for(cluster: LittleCluster, server_id: int, seconds: float = 100) -> bool:
+    return cluster.pass_time(seconds, lambda: leader(cluster) == server_id)
+
+
+@pytest.fixture(autouse=True)
+def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(preferred_leader, "WELL_SECONDS", 2.0)
+
+
+def test_it_goes_back_each_time_and_down_the_list() -> None:
+    cluster = LittleCluster(preferred_leaders=(2, 3))
+    assert waits_for(cluster, 2)
+    for preferred in (2, 3):
+        cluster.servers[preferred].cut = True
+        if preferred == 2:
+            assert waits_for(cluster, 3)
+    assert not cluster.pass_time(10, lambda: leader(cluster) != 0)  # server 1 is alone
+    cluster.servers[3].cut = False
+    assert waits_for(cluster, 3, 60)
+    cluster.servers[2].cut = False
+    assert waits_for(cluster, 2, 60)
+    assert not cluster.pass_time(10, lambda: leader(cluster) != 2)
+
+
+def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch) -> None:
+    cluster = LittleCluster(preferred_leaders=(2,))
+    assert waits_for(cluster, 2)
+    cluster.servers[2].cut = True
+    assert cluster.pass_time(10, lambda: leader(cluster) in (1, 3))
+    first = leader(cluster)
+    machine = cluster.servers[first].machine
+    monkeypatch.setattr(machine, "unhealthy", lambda: {2: "its disk is nearly full"})
+    cluster.servers[2].cut = False
+    assert not waits_for(cluster, 2, 20)
+    monkeypatch.setattr(machine, "unhealthy", dict)
+    assert waits_for(cluster, 2, 60)
+
+
+def test_servers_that_disagree_do_not_go_on_for_ever() -> None:
+    cluster = LittleCluster()
+    for server in cluster.servers.values():
+        order = (server.id % 3 + 1,)  # each prefers the next one
+        server.assembly.administrator._preferred._order = order
+    changes, last = 0, 0
+    for _ in range(100):
+        cluster.pass_time(1.0)
+        now = leader(cluster)
+        changes += bool(now and now != last)
+        last = now or last
+    assert 2 <= changes <= 13  # without longer and longer waits there would be 33
+
+
+def test_clients_notice_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Writes go on, and a transaction that is open when the time has come is committed."""
+    monkeypatch.setattr(preferred_leader, "WELL_SECONDS", 0.5)
+    monkeypatch.setattr(preferred_leader, "LOOK_SECONDS", 0.1)
+    with BoltCluster() as cluster:
+        first = cluster.leader()
+        wanted = first % 3 + 1
+        errors: list[Any] = []
+        done = threading.Event()
+
+        def write() -> None:
+            with cluster.driver(6 - first - wanted) as driver, driver.session() as session:
+                while not done.is_set():
+                    try:
+                        session.run("CREATE ()").consume()
+                    except Exception as error:
+                        errors.append(error)
+
+        writer = threading.Thread(target=write)
+        with cluster.driver(first) as driver, driver.session() as session:
+            transaction = session.begin_transaction()
+            transaction.run("CREATE (:Open)").consume()
+            writer.start()
+            for server in cluster.cluster.servers.values():
+                preferred = server.assembly.administrator._preferred
+                cluster.do(lambda preferred=preferred: setattr(preferred, "_order", (wanted,)))
+            for _ in range(20):
+                transaction.run("CREATE (:Open)").consume()
+            cluster.wait(_sleep(1.5))
+            assert cluster.leader() == first
+            transaction.commit()
+            while cluster.leader() != wanted:
+                cluster.wait(_sleep(0.05))
+            assert session.run("MATCH (n:Open) RETURN count(n)").single(strict=True)[0] == 21
+        done.set()
+        writer.join(60)
+        assert errors == []
+
+
+async def _sleep(seconds: float) -> None:
+    import asyncio
+
+    await asyncio.sleep(seconds)

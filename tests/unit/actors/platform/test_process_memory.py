@@ -1,0 +1,79 @@
+"""A real process gives back the memory of small objects, although a few of them survive."""
+
+from __future__ import annotations
+
+import platform
+import subprocess
+import sys
+
+import pytest
+from ray._private.services import JEMALLOC_SO
+
+from rayft.actors.launch.jemalloc import with_jemalloc
+from rayft.actors.platform import process_memory
+
+PROGRAM = """
+import runpy, sys
+
+memory = runpy.run_path(sys.argv[1])["RealMemory"]()
+for returnably in (True, False):
+    memory.allocate_returnably(returnably)
+    before = memory.resident_bytes()
+    texts = ["x" * 200 + str(number) for number in range(200_000)]
+    grown = memory.resident_bytes() - before
+    memory.allocate_returnably(not returnably)  # either allocator frees the objects of the other
+    survivors, texts = texts[::1000], None
+    memory.trim()
+    print((memory.resident_bytes() - before) / grown)
+"""
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other C libraries cannot be trimmed")
+@pytest.mark.parametrize("library", [None, JEMALLOC_SO], ids=["glibc", "jemalloc"])
+def test_survivors_hold_on_to_little(library) -> None:
+    command = with_jemalloc([sys.executable, "-I", "-c", PROGRAM, process_memory.__file__], library)
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
+    left_by_malloc, left_by_python = map(float, done.stdout.split())
+    assert left_by_malloc < 0.2
+    assert left_by_python > 0.5, "Python returns them by itself now, so malloc is not needed"
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has transparent huge pages")
+def test_a_server_gets_no_huge_pages() -> None:
+    program = (
+        "from rayft.actors.platform.process_memory import RealMemory; RealMemory(); "
+        "print(open('/proc/self/status').read())"
+    )
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, timeout=120)
+    assert b"THP_enabled:\t0" in done.stdout, done
+
+
+CYCLES = """
+import gc, runpy, sys, weakref
+
+runpy.run_path(sys.argv[1])["RealMemory"]()
+gc.collect()
+searches = []
+gc.callbacks.append(lambda phase, _: searches.append(phase))
+for _ in range(20):
+    in_progress = [[] for _ in range(5_000)]
+    del in_progress
+print(len(searches))
+
+class Cycle:
+    def __init__(self):
+        self.itself = self
+
+living = weakref.WeakSet()
+for _ in range(200_000):
+    living.add(Cycle())
+print(len(living))
+"""
+
+
+def test_passing_objects_cause_no_search_for_cycles_and_cycles_do_not_pile_up():
+    command = [sys.executable, "-I", "-c", CYCLES, process_memory.__file__]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=True)
+    searches, cycles_left = map(int, done.stdout.split())
+    assert searches == 0
+    assert cycles_left < 40_000

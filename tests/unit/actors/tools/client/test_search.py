@@ -1,0 +1,39 @@
+"""The search of ``connect`` among gateways that never answer, with a clock that the test moves."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from rayft.actors.tools.client import discovery
+from rayft.actors.tools.client.bolt_connection import ConnectionLost
+from rayft.actors.tools.client.errors import NotReachable
+
+
+@pytest.fixture
+def waits(monkeypatch):
+    """The seconds for which each connection has waited in vain."""
+    waited = []
+
+    def connect(endpoint, seconds):
+        waited.append(seconds)
+        raise ConnectionLost("timed out", sent=False)
+
+    monkeypatch.setattr(discovery, "BoltConnection", connect)
+    monkeypatch.setattr(discovery, "time", SimpleNamespace(monotonic=lambda: sum(waited)))
+    return waited
+
+
+def test_an_address_is_tried_once(waits):
+    with pytest.raises(NotReachable, match=r"db\.invalid:7687: timed out.*memgraph_ha"):
+        discovery.find("bolt://db.invalid:7687", None)
+    assert waits == [discovery.TRY_SECONDS_MAX]
+
+
+def test_all_gateways_share_one_deadline(waits, monkeypatch):
+    entries = [
+        SimpleNamespace(address=f"db{n}.invalid:7687", secret="s", certificate="") for n in range(9)
+    ]
+    monkeypatch.setattr(discovery.ray_registry, "entries_at", lambda _: entries)
+    with pytest.raises(NotReachable, match=r"db8\.invalid:7687: no time was left"):
+        discovery.find("head.invalid:6379", None)
+    assert sum(waits) == discovery.SEARCH_SECONDS_MAX
