@@ -388,7 +388,7 @@ class Result:
     def to_arrow(self) -> pyarrow.Table:
         """Return the unread rows as a table of Apache Arrow.
 
-        docs/guides/python.md says which type each value gets. Like the other conversions, this
+        docs/reference/handle.md has the type of each value. Like the other conversions, this
         raises ``MissingPackageError`` if a package is not installed. Each later call of this
         method, ``to_pandas`` or ``to_polars`` gives the same rows again.
         """

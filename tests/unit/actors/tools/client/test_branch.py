@@ -128,7 +128,7 @@ def test_with_asyncio(db: rayft.Database) -> None:
 def test_the_fixtures_as_the_manual_shows_them(
     cluster: Servers, db: rayft.Database, tmp_path: Path
 ) -> None:
-    page = (ROOT / "docs" / "guides" / "python.md").read_text("utf-8")
+    page = (ROOT / "docs" / "guides" / "testing.md").read_text("utf-8")
     for name, code in re.findall(r"^```py\n# (\w+\.py)\n(.*?)^```", page, re.DOTALL | re.MULTILINE):
         (tmp_path / name).write_text(code)
     environment = {"RAYFT_ADDRESS": cluster.address(), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
