@@ -24,10 +24,12 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys
 from rayft.graph.values.temporal.values import Moment
 
-__all__ = ["UNBOUND", "OpenTransaction", "RequestContext", "Stage", "Unanswered"]
+__all__ = ["OWN_GATEWAY", "UNBOUND", "OpenTransaction", "RequestContext", "Stage", "Unanswered"]
 
 Kind = TypeVar("Kind", bound=Request)
 UNBOUND = -1
+# Stands for the gateway of a write that the leader has started (``state_machine/own_writes.py``).
+OWN_GATEWAY = 0
 
 
 class Stage(Enum):
@@ -142,8 +144,8 @@ class RequestContext(Struct, eq=False):
     parameters: dict[str, Any] = field(default_factory=dict)
     # Continues a request that has waited for a view (``reading.py``), in any thread.
     on_view: Callable[[RequestContext, View], None] | None = None
-    # Set for a batch of CALL { } IN TRANSACTIONS. It receives the reply in place of the client, and
-    # finds the batch's result in ``result``.
+    # Set for a batch of CALL { } IN TRANSACTIONS, and for the leader's own writes. It receives the
+    # reply in place of a client, and finds the result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.

@@ -36,6 +36,7 @@ from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_archiving import LogArchiving
 from rayft.actors.database.state_machine.log_commands import DigestAsked
+from rayft.actors.database.state_machine.own_writes import OwnWrites
 from rayft.actors.database.state_machine.reading import Reading
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.database.state_machine.restore import Restorer
@@ -69,6 +70,7 @@ class StateMachine:
         self._clock = runtime.clock
         self.reading = Reading(replica, executor, host)
         self.writer = Writer(replica, executor, host)
+        self.own_writes = OwnWrites(replica, executor, self.writer)
         self._restorer = Restorer(replica, executor, self.writer, host)
         self.commands = CommandQueue(replica, executor, self.writer, self._restorer, host)
         self.archiving = LogArchiving(replica, executor, self.writer, host)
@@ -202,6 +204,7 @@ class StateMachine:
             self.reading.freshness.leads()
             self._restorer.lose()
             self.writer.stop_leading()
+            self.own_writes.lose()
         if state.leader != before.leader:
             self.reading.leader_changed()
 

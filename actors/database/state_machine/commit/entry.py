@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
-from rayft.actors.database.execution.context import RequestContext, Stage
+from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext, Stage
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.runtime import Task
@@ -64,7 +64,7 @@ class DraftEntry:
         self.ids.append(transaction_id(context))
         transaction = context.transaction
         # A statement of many batches has no key, and can be terminated between them.
-        if transaction is not None and context.on_reply is None:
+        if transaction is not None and (context.on_reply is None or context.gateway == OWN_GATEWAY):
             transaction.stage = Stage.EXECUTED
             if transaction.idempotency_key and not repeated:
                 self.keys[context.database.scoped(transaction.idempotency_key)] = True

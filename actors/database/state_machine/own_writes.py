@@ -1,0 +1,87 @@
+"""Writes that the leader starts by itself, with no client behind them.
+
+Each is an autocommit statement in the ordinary queue of writes. So it waits for locks, passes the
+pipeline, shows in SHOW TRANSACTIONS, and can be terminated.
+
+Nobody repeats such a write after a change of leader. Whoever starts one must find the work that is
+left in the replicated state, and the write must take its work out of that state.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from itertools import count
+from typing import Any
+
+from msgspec.structs import replace
+
+from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin
+from rayft.actors.database.state_machine.commit.writer import Writer
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt import status as codes
+from rayft.graph.engine import Result
+from rayft.graph.errors import GraphError
+
+__all__ = ["OwnWrites", "Then"]
+
+# Receives the result of a committed write, the error of a failed one, or None if the leader could
+# not get it committed. In the last case, a later leader may still commit it.
+Then = Callable[[Result | GraphError | None], None]
+
+
+class OwnWrites:
+    """Starts the leader's own writes. It belongs to the state machine's thread."""
+
+    def __init__(self, replica: Replica, executor: Executor, writer: Writer) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._writer = writer
+        self._ids = count(1)
+        self._running: dict[RequestContext, Then] = {}
+
+    def start(
+        self, database: Database, request: Begin, parameters: Mapping[str, Any], then: Then
+    ) -> None:
+        """Queue the statement of ``request``, with the rights of its user or else the cluster's.
+
+        ``then`` is called exactly once, in this thread, and at once if the statement is invalid.
+        The queue's limits do not apply, so the caller must limit how many writes it has under way.
+        """
+        executor, identity = self._executor, next(self._ids)
+        # Nobody will ask for its outcome, so the replicated state may forget its id at once.
+        request = replace(request, id=identity, acknowledged=identity + 1)
+        request.term, request.autocommit = self._replica.leading_term, True
+        now = database.used_at = executor.runtime.clock()
+        deadline = now + executor.settings.seconds(request.timeout_ms)
+        context = RequestContext(
+            OWN_GATEWAY, request, database, now, deadline, request.statement, on_reply=self._end
+        )
+        self._running[context] = then
+        try:
+            executor.transactions.open(context)
+            executor.prepare(context)
+        except Exception as error:
+            self._end(context, failure(request, error))
+            return
+        context.parameters = dict(parameters)
+        self._writer.submit([context], admitted=True)
+
+    def lose(self) -> None:
+        """End the writes that are left unanswered, since this server no longer leads."""
+        for context in list(self._running):
+            self._end(context, context.reply(Status.NOT_LEADER))
+
+    def _end(self, context: RequestContext, reply: Reply) -> None:
+        if context.transaction is not None:
+            self._executor.transactions.close(context.transaction)
+        if (then := self._running.pop(context, None)) is None:
+            return
+        if reply.status is Status.FAILED and reply.head.decode() != codes.LEADER_SWITCH:
+            then(GraphError(reply.body.decode(), code=reply.head.decode()))
+        else:
+            then(context.result)
