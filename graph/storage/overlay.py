@@ -364,7 +364,7 @@ class Overlay:
         self._note_created(self._relationships, new)
         self.counters.relationships_created += 1
         if properties:
-            self._enter(self._root.schema.by_type.get(type_name, ()), new)
+            self._enter(self._root.schema.on_type(type_name), new)
         return new
 
     def _note_created(self, entities: _Entities, owner: int) -> None:

@@ -13,6 +13,7 @@ index         finds nodes by label, or relationships by type, and
               is a description only, and so is ``lookup`` (Neo4j's index on all labels or types)
 ``unique``    as ``range``; belongs to the constraint of its name. A ``range`` index on the same
               properties is *covered*: it stays in the list, and is filled when the constraint goes
+``ttl``       as ``range``, for time to live alone (``ttl.py``); it may be on ``ANY_TYPE``
 ============  ===========================================================================
 
 Vector and full-text indexes (``SEARCHED``) may have several labels or types, and options.
@@ -42,6 +43,7 @@ if TYPE_CHECKING:
     from rayft.graph.storage.index.entries import Index
 
 __all__ = [
+    "ANY_TYPE",
     "EVERY",
     "EXISTS",
     "FULLTEXT",
@@ -49,14 +51,17 @@ __all__ = [
     "LABEL",
     "LOOKUP",
     "NODE",
+    "ORDERED",
     "POINT",
     "RANGE",
     "RELATIONSHIP",
     "SEARCHED",
     "TEXT",
+    "TTL",
     "TYPE",
     "UNIQUE",
     "VECTOR",
+    "WITH_OPTIONS",
     "ConstraintInfo",
     "ConstraintSpec",
     "IndexInfo",
@@ -68,10 +73,16 @@ __all__ = [
 
 NODE, RELATIONSHIP = "node", "relationship"
 LABEL, LOOKUP, RANGE, TEXT, POINT = "label", "lookup", "range", "text", "point"
-VECTOR, FULLTEXT = "vector", "fulltext"
+VECTOR, FULLTEXT, TTL = "vector", "fulltext", "ttl"
 UNIQUE, EXISTS, KEY, TYPE = "unique", "exists", "key", "type"
 # Indexes that only procedures and SEARCH ask; the planner never chooses them.
 SEARCHED = (VECTOR, FULLTEXT)
+WITH_OPTIONS = (*SEARCHED, TTL)
+# Indexes whose entries are sorted, and belong to each root.
+ORDERED = (RANGE, UNIQUE, TTL)
+
+# The type of an index on all relationships.
+ANY_TYPE = ""
 
 # The property of a full-text index on all properties that have texts.
 EVERY = "*"
@@ -252,7 +263,8 @@ class Schema:
         self.count += info.name not in self.constraints
         self.indexes[info.name] = index
         self.key = hashlib.sha256(self.key + ascii(info).encode()).digest()
-        _append(self._described, (info.entity, info.label), info)
+        if info.kind != TTL:
+            _append(self._described, (info.entity, info.label), info)
         self._by_form.setdefault(_form(info), index)
         if not self._is_filled(index):
             return
@@ -330,7 +342,13 @@ class Schema:
     def indexes_on(self, entity: str, names: Iterable[str]) -> list[Index]:
         """The indexes with entries of entities that have one of these labels or types."""
         by_name = self.by_label if entity == NODE else self.by_type
-        return [*dict.fromkeys([index for name in names for index in by_name.get(name, ())])]
+        found = dict.fromkeys([index for name in names for index in by_name.get(name, ())])
+        return [*found, *by_name.get(ANY_TYPE, ())]
+
+    def on_type(self, name: str) -> tuple[Index, ...]:
+        """The indexes with entries of the relationships of one type."""
+        by_type = self.by_type
+        return by_type.get(name, ()) + by_type.get(ANY_TYPE, ()) if by_type else ()
 
     def is_indexed(self, key: str, entity: str) -> bool:
         """Whether the entries of any index depend on a property."""

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.execution.failures import failure, terminated
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin
 from rayft.actors.database.state_machine.commit.writer import Writer
@@ -70,6 +70,12 @@ class OwnWrites:
             return
         context.parameters = dict(parameters)
         self._writer.submit([context], admitted=True)
+
+    def terminate(self, then: Then) -> None:
+        """Make the write that was started with ``then`` fail, unless it has been executed."""
+        for context, its_then in self._running.items():
+            if its_then is then and context.transaction is not None:
+                self._executor.transactions.abort(context.transaction, terminated)
 
     def lose(self) -> None:
         """End the writes that are left unanswered, since this server no longer leads."""

@@ -29,7 +29,7 @@ from rayft.graph.storage.index.text_keys import Texts
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import all_texts
 from rayft.graph.storage.reading.bulk import Reads
-from rayft.graph.storage.schema import NODE, RANGE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.schema import ANY_TYPE, NODE, RANGE, TTL, ConstraintInfo, IndexInfo
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Vector
 
 __all__ = ["IndexReads"]
@@ -48,8 +48,8 @@ class IndexReads(Reads):
     __slots__ = ()
 
     def indexes(self) -> list[IndexInfo]:
-        """All indexes, in order of creation."""
-        return [index.info for index in self.schema.indexes.values()]
+        """All indexes but those of time to live, in order of creation."""
+        return [index.info for index in self.schema.indexes.values() if index.info.kind != TTL]
 
     def constraints(self) -> list[ConstraintInfo]:
         """All constraints, in order of creation."""
@@ -246,7 +246,9 @@ class IndexReads(Reads):
                     return True
             return False
         row = self.table.get(owner)
-        return row is not None and self.type_names.names[row[0]] in _names_of(rule)
+        if row is None:
+            return False
+        return rule.label == ANY_TYPE or self.type_names.names[row[0]] in _names_of(rule)
 
     def members(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> BoolArray:
         """Whether each of ``ids`` has the label or type of an index or constraint."""
@@ -256,6 +258,8 @@ class IndexReads(Reads):
             for name in names[1:]:
                 mask = mask | self.has_label(ids, name)
             return mask
+        if rule.label == ANY_TYPE:
+            return self.relationship_types(ids) >= 0
         numbers = [self.type_names.ids[name] for name in names if name in self.type_names.ids]
         if len(numbers) != 1:
             return np.isin(self.table.ends(ids)[0], numbers)
@@ -270,7 +274,7 @@ class IndexReads(Reads):
         For an index on several labels or types, only the first one is scanned.
         """
         scan = self.scan_nodes if rule.entity == NODE else self.scan_relationships
-        return scan(rule.label, start, limit)
+        return scan(None if rule.label == ANY_TYPE else rule.label, start, limit)
 
     def values_of(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> list[Vector]:
         """Read the properties of an index or constraint for ``ids``, whatever their labels."""
@@ -322,7 +326,7 @@ class IndexReads(Reads):
         needed = info.properties if index.partial else info.properties[:1]
         numbers = [self.key_names.ids[name] for name in needed if name in self.key_names.ids]
         values = sum([self._columns_of(info)[number].count for number in numbers])
-        return min(sum(map(count, info.labels)), values)
+        return values if info.label == ANY_TYPE else min(sum(map(count, info.labels)), values)
 
     def serving_index(self, info: IndexInfo) -> Index:
         """The index that answers for ``info``. Raises ``SchemaError`` if it has been dropped."""

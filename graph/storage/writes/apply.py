@@ -281,7 +281,7 @@ def _create_relationships(root: IndexReads, op: CreateRelationships, counters: C
     for key, vector in op.properties.items():
         columns = root.own_relationship_columns()
         counters.properties_set += _write_column(columns, key_ids[key], ids, vector, parts)
-    for index in root.schema.by_type.get(op.type, ()):
+    for index in root.schema.on_type(op.type):
         index_created(root, index, op)
 
 

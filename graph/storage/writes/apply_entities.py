@@ -82,7 +82,7 @@ def _create_relationship(root: IndexReads, change: NewRelationship, counters: Co
     root.own_topology().add_one(table, number, relationship, source, target)
     if change.properties:
         _put_properties(root, root.own_relationship_columns(), change, counters)
-        if indexes := root.schema.by_type.get(change.type):
+        if indexes := root.schema.on_type(change.type):
             enter_new(root, indexes, relationship, change.properties)
 
 
@@ -166,7 +166,7 @@ def _delete_relationship(root: IndexReads, change: RelationshipDeleted, counters
     if row is None:
         return
     number, source, target = row
-    if indexes := root.schema.by_type.get(root.type_names.names[number]):
+    if indexes := root.schema.on_type(root.type_names.names[number]):
         remove_entries(root, indexes, change.id)
     table = root.own_table()
     table.erase_one(change.id)

@@ -26,6 +26,7 @@ from rayft.graph.storage.index.words import FulltextIndex
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import (
+    ANY_TYPE,
     EXISTS,
     FULLTEXT,
     LABEL,
@@ -178,7 +179,7 @@ def _indexes(root: IndexReads, step: Step) -> Sequence[Index]:
         case NewNode() | CreateNodes():
             return schema.indexes_on(NODE, step.labels)
         case NewRelationship() | CreateRelationships():
-            return schema.by_type.get(step.type, ())
+            return schema.on_type(step.type)
         case LabelAdded() | AddLabel():
             return schema.by_label.get(step.label, ())
         case NodeValue() | RelationshipValue():
@@ -286,6 +287,8 @@ def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
         root.labels_members[n].count if on_nodes else root.topology.counts.get(n, 0)
         for n in numbers
     )
+    if spec.label == ANY_TYPE:
+        count = root.table.count
     columns = root.node_columns if on_nodes else root.relationship_columns
     size = 1
     for key in spec.properties:

@@ -29,7 +29,7 @@ from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.storage.schema import FULLTEXT, RANGE, UNIQUE, VECTOR, IndexInfo, Schema
+from rayft.graph.storage.schema import FULLTEXT, ORDERED, VECTOR, IndexInfo, Schema
 from rayft.graph.storage.write_set import CreateNodes, CreateRelationships
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -72,7 +72,7 @@ def build_index(
         saved: finds saved HNSW graphs, by the length of their vectors.
         hurried: a thread also fills a large text or point index, which is otherwise filled here.
     """
-    if info.kind in (RANGE, UNIQUE):
+    if info.kind in ORDERED:
         return RangeIndex(info)
     index = _KINDS.get(info.kind, Index)(info)
     if isinstance(index, VectorIndex) and saved is not None:
@@ -105,7 +105,7 @@ def range_entries(
 def entries_of(root: IndexReads, index: Index) -> SortedEntries:
     """Read the entries of a range index from ``root``."""
     entries = NO_ENTRIES
-    for ids in members_of(root, index.info):
+    for ids in members_of(root, index.info) if root.live_max(index) else ():
         entries = entries.with_many(*_without_missing(root.entry_keys(index, ids), ids))
     return entries
 

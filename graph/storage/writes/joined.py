@@ -13,7 +13,7 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.entity_changes import NewRelationship
-from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.schema import ANY_TYPE, Schema
 from rayft.graph.storage.write_set import CreateRelationships, Step, WriteSet
 from rayft.graph.values.vector import IntArray, Vector
 
@@ -50,7 +50,9 @@ def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
     def keys_of(step: Any) -> tuple[str, ...] | None:
         kind = type(step)
         if kind is NewRelationship or (kind is CreateRelationships and len(step.ids) <= _ROWS_MAX):
+            indexed = [index.info.properties[0] for index in schema.by_type.get(ANY_TYPE, ())]
             is_free = step.type not in schema.by_type and step.type not in schema.guarded.types
+            is_free = is_free and step.properties.keys().isdisjoint(indexed)
             return tuple(step.properties) if is_free else None
         return None
 

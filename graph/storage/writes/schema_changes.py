@@ -40,6 +40,7 @@ from rayft.graph.storage.schema import (
     RANGE,
     RELATIONSHIP,
     TEXT,
+    TTL,
     TYPE,
     UNIQUE,
     VECTOR,
@@ -71,6 +72,7 @@ _INDEX_PROPERTIES = {
     RANGE: (1, INDEX_PROPERTIES_MAX),
     TEXT: (1, 1),
     POINT: (1, 1),
+    TTL: (1, 1),
     VECTOR: (1, INDEX_PROPERTIES_MAX),
     FULLTEXT: (1, INDEX_PROPERTIES_MAX),
 }
@@ -133,7 +135,7 @@ def _ranges_after(
     if isinstance(op, DropIndex | DropConstraint):
         return range_entries(root, after, known)
     index = after.indexes.get(op.spec.resolved_name())
-    if index is None or not index.ordered:
+    if index is None or not index.ordered or index.info.name in before.indexes:
         return known
     entries, ranges = entries_of(root, index), forked(known)
     if index.unique:
@@ -155,14 +157,16 @@ def _create_index(root: IndexReads, schema: Schema, op: CreateIndex) -> Schema:
     spec = op.spec
     _check_spec("an index", spec, _INDEX_PROPERTIES)
     name = spec.resolved_name()
+    place = (name, spec.kind, spec.entity, spec.label, spec.properties)
+    info = IndexInfo(*place, None, spec.more_labels, spec.options)
     existing = index_in_the_way(schema, spec) or schema.indexes.get(name)
+    if existing is not None and existing.info.kind == spec.kind == TTL:  # it keeps its entries
+        return schema.replaced(build_index(root, info))
     if existing is not None or name in schema.constraints:
         if op.if_not_exists:
             return schema
         raise _exists(schema, spec, existing)
     _check_room(schema)
-    place = (name, spec.kind, spec.entity, spec.label, spec.properties)
-    info = IndexInfo(*place, None, spec.more_labels, spec.options)
     return schema.with_index(build_index(root, info))
 
 
