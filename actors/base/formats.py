@@ -76,6 +76,7 @@ __all__ = [
     "STAGED_WRITES",
     "STANDBY_REPORTS",
     "TIMED_ENTRIES",
+    "TRIGGERS",
     "TYPED_MESSAGES",
     "VOUCHING",
     "WITNESSES",
@@ -148,6 +149,8 @@ MERGE_CONFLICTS = 5
 BACKUP_MANIFESTS = 5
 # From here on the log and snapshots may say how far a standby is behind.
 STANDBY_REPORTS = 5
+# From here on write sets and stored graphs may hold triggers, and roles the privilege for them.
+TRIGGERS = 5
 # From here on graphs are stored in version 3 (``graph/storage/DESIGN.md``).
 COMPACT_ROOTS = 5
 

@@ -51,6 +51,7 @@ SHARED = (
     "range_index",
     "rows_that_fit",  # it only sizes chunks
     "schema",  # to find an index by its name; what lists indexes asks ``indexes()``
+    "triggers",  # what lists them needs a privilege that goes with seeing everything
     "type_id",
     "type_name",
     "type_names",

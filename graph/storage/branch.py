@@ -32,6 +32,7 @@ class Branch:
     def __init__(self, root: Root, write_set: WriteSet) -> None:
         self._root: Root | None = root
         self._changes_catalog = bool(write_set.projections)
+        self._trigger_changes = write_set.triggers
         self._blind_keys = {
             step.key for step in write_set.steps if type(step) is SetNodeProperty and step.blind
         }
@@ -68,6 +69,10 @@ class Branch:
         for found, before, own in zip(_names(root), _names(head), self._names, strict=True):
             if found is not before and found.names != before.with_names(own.names).names:
                 return None
+        try:  # in a backlog, the large write comes behind the others, as it does in the log
+            root.triggers = head.triggers.changed(self._trigger_changes)
+        except GraphError:
+            return None
         root.database, root.changes = head.database, head.changes
         return root
 

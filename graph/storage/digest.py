@@ -104,6 +104,8 @@ def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
     for projection in root.projections.entries.values():
         _text(state, projection.owner, projection.name)
         _numbers(state, projection.identity, projection.checksum)
+    for part in root.triggers.parts():
+        _block(state, part)
     return state.digest()
 
 

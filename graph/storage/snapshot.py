@@ -26,6 +26,7 @@ server of an older release can take an image for as long as nobody uses what it 
 Version 4 adds labels and options of vector and full-text indexes, and is written if there is one.
 Version 5 has the change log in CHANGES, if there is one: where it stands, and then its segments.
 Version 6 has the graph catalog in PROJECTIONS, and is written if that is not empty.
+Version 7 has TRIGGERS, a section for each, and is written if there is one.
 
 An image is the same graph whatever its bytes: two servers may write different images of equal
 roots. ``digest.py`` compares roots.
@@ -77,9 +78,9 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["VERSION", "describe", "described", "read_snapshot", "write_snapshot"]
 
-VERSION = 6
+VERSION = 7
 
-_READABLE = (1, 2, 3, 4, 5, VERSION)
+_READABLE = (1, 2, 3, 4, 5, 6, VERSION)
 # Stored roots (``stored/roots.py``) have the META section of this version.
 _DESCRIPTION_VERSION = 6
 _MAGIC = b"RAYFTGRF"
@@ -104,6 +105,7 @@ class _Tag(IntEnum):
     END = 7
     CHANGES = 8
     PROJECTIONS = 9
+    TRIGGERS = 10
 
 
 # A section's bytes come whole, or in parts that are made one after the other.
@@ -141,8 +143,10 @@ def _framed(tag: _Tag, raw: bytes, *, goes_on: bool) -> bytes:
 
 def _version(root: Root) -> int:
     """The oldest version of the image format that can represent a root."""
-    if root.projections.entries:
+    if root.triggers.by_name:
         return VERSION
+    if root.projections.entries:
+        return 6
     if root.changes != ChangeLog():
         return 5
     rules: list[IndexInfo | ConstraintInfo] = [*root.indexes(), *root.constraints()]
@@ -174,6 +178,7 @@ def _sections(root: Root, version: int) -> Iterator[_Section]:
     if version >= 5:
         yield from ((_Tag.CHANGES, part) for part in log_parts(root.changes))
     yield from ((_Tag.PROJECTIONS, part) for part in catalog_parts(root.projections))
+    yield from ((_Tag.TRIGGERS, part) for part in root.triggers.parts())
 
 
 def _batches(table: Chunked) -> Iterator[list[int]]:
@@ -443,6 +448,9 @@ class _Loader:
         elif tag == _Tag.PROJECTIONS:
             data = reader.raw(reader.end - reader.position)
             self.root.projections = with_catalog_part(self.root.projections, data)
+        elif tag == _Tag.TRIGGERS:
+            data = reader.raw(reader.end - reader.position)
+            self.root.triggers = self.root.triggers.with_part(data)
         else:
             root, of_nodes = self.root, tag == _Tag.NODE_COLUMN
             columns = root.own_node_columns() if of_nodes else root.own_relationship_columns()

@@ -91,11 +91,15 @@ class Root(SingleReads):
         set that makes no sense (an id used twice, schema and data mixed), ``CorruptionError`` for
         a stored block that cannot be read.
         """
-        if not write_set.projections:
+        if not (write_set.projections or write_set.triggers):
             return apply(self, write_set, partial)
-        projections = self.projections.changed(write_set.projections)
-        counters = apply(self, write_set, partial)
-        self.projections = projections
+        projections, triggers = self.projections, self.triggers
+        if write_set.projections:
+            projections = projections.changed(write_set.projections)
+        if write_set.triggers:
+            triggers = triggers.changed(write_set.triggers)
+        counters = apply(self, write_set, partial) if write_set.steps else Counters()
+        self.projections, self.triggers = projections, triggers
         return counters
 
     def skip_ids_of(self, other: Root) -> None:

@@ -46,6 +46,7 @@ from rayft.graph.storage.entity_changes import (
 )
 from rayft.graph.storage.projections import CatalogChange
 from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
+from rayft.graph.storage.triggers import TriggerChange
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
@@ -237,12 +238,14 @@ class WriteSet:
     log_settings: bytes = b""
     # Changes of the graph catalog, which are independent of the steps.
     projections: tuple[CatalogChange, ...] = ()
+    # Changes of triggers and their backlogs, which are independent of the steps, too.
+    triggers: tuple[TriggerChange, ...] = ()
     # The leader has applied it to the same graph, so its constraints are not checked again.
     is_checked: bool = field(default=False, compare=False)
 
     @property
     def empty(self) -> bool:
-        return not (self.steps or self.projections)
+        return not (self.steps or self.projections or self.triggers)
 
     @property
     def operations(self) -> Sequence[Operation]:
@@ -298,6 +301,7 @@ class WriteSet:
         self.steps += other.steps
         self.merged += other.merged
         self.projections += other.projections
+        self.triggers += other.triggers
         if len(self.steps) > WRITE_SET_OPERATIONS_MAX:
             raise _too_many_steps()
 

@@ -11,7 +11,7 @@ may add operations and column forms under new tags; an unknown tag or version is
 guessed. So it was with indexes and constraints: what the first servers did not know of them (those
 on relationships, text indexes, constraints other than uniqueness) stands under tags of its own, and
 all that they did know is written as they wrote it. Vector and full-text indexes have a third tag.
-What is for the change log or the graph catalog stands behind the operations, under further tags.
+What is for the change log, the graph catalog or triggers follows the operations, under more tags.
 
 The change of one entity has the bytes of an operation with one row, and is read back as a change.
 """
@@ -53,6 +53,7 @@ from rayft.graph.storage.schema import (
     IndexSpec,
     Options,
 )
+from rayft.graph.storage.triggers import decode_change, encode_change
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateConstraint,
@@ -132,6 +133,7 @@ _CHANGE_TAGS: dict[type, int] = {
 _CHANGE_TYPES = {tag: kind for kind, tag in _CHANGE_TAGS.items()}
 _LATER_INDEX, _LATER_CONSTRAINT, _SEARCHED_INDEX = 13, 14, 15
 _CAPTURE, _LOG_SETTINGS, _CATALOG_CHANGE = 16, 17, 18
+_TRIGGER_CHANGE = 24
 _TYPES = {
     **{tag: kind for kind, tag in _TAGS.items()},
     _LATER_INDEX: CreateIndex,
@@ -155,6 +157,8 @@ def encode(write_set: WriteSet) -> bytes:
         annexes.append((_LOG_SETTINGS, write_set.log_settings))
     for change in write_set.projections:
         annexes.append((_CATALOG_CHANGE, change.encode()))  # noqa: PERF401 - mostly there is none
+    if write_set.triggers:
+        annexes += [(_TRIGGER_CHANGE, encode_change(change)) for change in write_set.triggers]
     out = bytearray(_HEADER.pack(_MAGIC, VERSION, 0, len(steps) + len(annexes)))
     for step in steps:
         try:
@@ -468,6 +472,8 @@ def _read_other(reader: Reader, write_set: WriteSet) -> int:
         write_set.log_settings = reader.raw(reader.u32())
     elif tag == _CATALOG_CHANGE:
         write_set.projections += (CatalogChange.decode(reader.raw(reader.u32())),)
+    elif tag == _TRIGGER_CHANGE:
+        write_set.triggers += (decode_change(reader.raw(reader.u32())),)
     else:
         write_set.steps.append(_read_operation(reader, tag))
     return reader.position

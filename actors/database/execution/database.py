@@ -646,6 +646,7 @@ class Databases:
             for database in (branch.base, branch):
                 root = (origin or branch.parent.view()).fork()
                 root.changes = ChangeLog()  # those are the parent's
+                root.triggers = branch.parent.view().triggers.definitions_only()
                 database.reset(database.record, root)
                 database.view()
             # A leader also counts a batch that has changed nothing, which followers do not see.

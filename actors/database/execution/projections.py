@@ -55,7 +55,9 @@ def changes_only_catalog(context: RequestContext) -> bool:
     if context.prepared is not None:
         return context.prepared.only_catalog
     work = None if context.transaction is None else context.transaction.work
-    return work is not None and bool(work.write_set.projections) and not work.write_set.steps
+    if work is None or work.write_set.steps or work.write_set.triggers:
+        return False
+    return bool(work.write_set.projections)
 
 
 def check_catalog_access(prepared: Prepared, context: RequestContext) -> None:

@@ -31,6 +31,7 @@ from rayft.actors.database.storage.roots import StoredRoot
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.triggers import NO_TRIGGERS
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.storage.writes.growth import data_bytes
@@ -69,9 +70,9 @@ def database_of(number: int) -> int:
 
 
 def retained(root: Root) -> Root:
-    """A fork of a graph without what the past leaves out: its projections and its change log."""
+    """A fork of a graph without what the past leaves out: projections, triggers, change log."""
     fork = root.fork()
-    fork.changes, fork.projections = ChangeLog(), Catalog()
+    fork.changes, fork.projections, fork.triggers = ChangeLog(), Catalog(), NO_TRIGGERS
     return fork
 
 
@@ -79,7 +80,7 @@ def reset_root(earlier: Root, present: Root) -> Root:
     """The graph that a reset leaves: an earlier one, which gives out no id for a second time."""
     root = earlier.fork()
     root.skip_ids_of(present)
-    root.projections = present.projections
+    root.projections, root.triggers = present.projections, present.triggers.definitions_only()
     return root
 
 
@@ -122,7 +123,7 @@ class Past:
             write_set = decode(encoded)
             if write_set.steps:
                 work += _work(write_set, root)
-                has_more = write_set.capture or write_set.projections
+                has_more = write_set.capture or write_set.projections or write_set.triggers
                 kept.append(encode(WriteSet(write_set.steps)) if has_more else encoded)
         if work > WORK_MAX:
             self.retain(index, time_ms, root)

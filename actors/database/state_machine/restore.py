@@ -305,6 +305,8 @@ class Restorer:
                 self._require(formats.CHANGE_LOG, "A backup with a change log")
             if found.projections.entries:
                 self._require(formats.PROJECTIONS, "A backup with projections")
+            if found.triggers.by_name:
+                self._require(formats.TRIGGERS, "A backup with triggers")
         except Exception as error:
             self._drop(upload.name)
             self._executor.fail(context, error)

@@ -174,9 +174,8 @@ class ChangeLog:
         if not write_set.projections:
             return self.appended(encoded)
         # Projections are no changes of the graph, and a database that follows has its own.
-        return (
-            self.appended(encode(replace(write_set, projections=()))) if write_set.steps else self
-        )
+        rest = replace(write_set, projections=())
+        return self if rest.empty else self.appended(encode(rest))
 
     def set(self, settings: LogSettings) -> ChangeLog:
         """Return the log with new settings. Switching it off drops its transactions."""

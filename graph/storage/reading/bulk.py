@@ -357,6 +357,6 @@ class Reads(RootState):
         for adjacency in self.topology.sides():
             total += adjacency.memory_bytes()
         total += sum([len(segment.held or b"") for segment in self.changes.segments])
-        total += self.projections.size_bytes
+        total += self.projections.size_bytes + self.triggers.size_bytes
         total += sum([entries.memory_bytes for entries in self.ranges.values()])
         return total + sum([index.memory_bytes for index in self.schema.indexes.values()])

@@ -24,6 +24,7 @@ from rayft.graph.storage.index.ranges import RangeShape
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.reading.single import Connector, Expander
 from rayft.graph.storage.schema import NODE, RANGE, ConstraintInfo, IndexInfo, Schema
+from rayft.graph.storage.triggers import Triggers
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
@@ -44,6 +45,8 @@ class GraphReads(Protocol):
     def schema(self) -> Schema: ...
     @property
     def projections(self) -> Catalog: ...
+    @property
+    def triggers(self) -> Triggers: ...
     @property
     def changes(self) -> ChangeLog: ...  # a view that hides anything refuses this
     @property

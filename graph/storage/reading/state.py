@@ -23,6 +23,7 @@ from rayft.graph.storage.cells.tables import MANY_NAMES
 from rayft.graph.storage.index.sorted_entries import SortedEntries
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.triggers import NO_TRIGGERS
 
 __all__ = ["RootState"]
 
@@ -52,6 +53,7 @@ class RootState:
         "schema",
         "table",
         "topology",
+        "triggers",
         "type_names",
     )
 
@@ -75,6 +77,7 @@ class RootState:
         # Whoever applies a committed write set enters it here.
         self.changes = _NO_CHANGES
         self.projections = _NO_PROJECTIONS
+        self.triggers = NO_TRIGGERS
         # Nodes that a transaction half-way has deleted before their relationships.
         self.dangling: tuple[int, ...] = ()
         # A fork of this root, the steps applied here since, and their rows (``writes/apply.py``).
@@ -106,6 +109,7 @@ class RootState:
         self.database = parent.database
         self.changes = parent.changes
         self.projections = parent.projections
+        self.triggers = parent.triggers
         self.dangling = parent.dangling
         self.epoch = Epoch()
         parent.epoch = Epoch()
@@ -113,9 +117,9 @@ class RootState:
 
     def go_back_to(self, fork: RootState) -> None:
         """Take the graph of an earlier fork of this root, but keep what the root's owner sets."""
-        kept = self.database, self.changes, self.projections
+        kept = self.database, self.changes, self.projections, self.triggers
         self._become_fork_of(fork)
-        self.database, self.changes, self.projections = kept
+        self.database, self.changes, self.projections, self.triggers = kept
 
     @property
     def is_lost(self) -> bool:

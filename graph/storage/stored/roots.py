@@ -13,6 +13,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 from dataclasses import replace
+from itertools import chain
 
 import numpy as np
 
@@ -100,7 +101,9 @@ def write_root(root: Root, sink: Sink, version: int = VERSION) -> Steps[bytes]:
         top.numbers(index.distinct_keys(entries))
         top.directories.append((yield from write_entries(entries, sink)))
     yield from _write_changes(root.changes, sink, top)
-    for part in catalog_parts(root.projections):
+    if root.triggers.by_name:
+        top.numbers(len(root.triggers.by_name))
+    for part in chain(root.triggers.parts(), catalog_parts(root.projections)):
         top.leaves.append(put(sink, part))
         yield
     return top.put(sink)
@@ -183,6 +186,8 @@ def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None
         entries = root.ranges[index.info.name] = open_entries(top.next_directory())
         index.set_distinct_keys(entries, distinct)
     root.changes = _open_changes(top)
+    for _ in range(top.number() if top.has_more else 0):
+        root.triggers = root.triggers.with_part(top.next_block().read().tobytes())
     while top.leaves:
         root.projections = with_catalog_part(root.projections, top.next_block().read().tobytes())
     if top.has_more or top.directories:

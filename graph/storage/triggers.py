@@ -1,0 +1,197 @@
+"""The triggers of a database as a root stores them: definitions, backlogs and failures.
+
+They are a part of the root, so they are forked, committed, replicated and saved with the graph.
+``Triggers`` is immutable, and a write set changes it. ``graph/triggers/`` runs the statements.
+
+A transaction that fires a trigger after the commit has an ``Enqueue`` in its own write set, and the
+trigger's writes have the ``Dequeue`` in theirs. So no state has a change without its firing, or the
+writes of a firing that still waits.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import replace
+
+from rayft.graph.errors import ConflictError, CorruptionError
+
+__all__ = [
+    "NO_TRIGGERS",
+    "Define",
+    "Definition",
+    "Dequeue",
+    "Drop",
+    "Enqueue",
+    "Fail",
+    "Firing",
+    "Pause",
+    "Trigger",
+    "TriggerChange",
+    "Triggers",
+    "decode_change",
+    "encode_change",
+]
+
+
+class Definition(Struct, frozen=True, array_like=True):
+    """What a user has said of a trigger."""
+
+    statement: str
+    entity: str = ""  # "node" or "relationship"; empty for both
+    event: str = ""  # "create", "update" or "delete"; empty for all
+    after_commit: bool = False
+    as_invoker: bool = False  # it runs with the rights of the transaction's user, not the owner's
+    owner: str = ""  # the identity of the user who has created it; empty for the cluster itself
+    apoc_phase: str = ""  # if it was installed through APOC, whose parameters it then gets
+    parameters: tuple[bytes, ...] = ()  # further ones: encoded names and values in turn
+
+
+class Firing(Struct, frozen=True, array_like=True):
+    """A committed transaction for which a trigger is yet to run."""
+
+    events: bytes  # ``graph/triggers/events.py``
+    invoker: str = ""  # the identity of its user, if the trigger runs with that user's rights
+    token_roles: tuple[str, ...] | None = None  # if that user came with a token
+
+
+class Trigger(Struct, frozen=True, array_like=True):
+    """A trigger and its state."""
+
+    name: str
+    definition: Definition
+    paused: bool = False  # it does not fire, but its backlog is worked off
+    backlog: tuple[Firing, ...] = ()
+    backlog_bytes: int = 0
+    dequeued: int = 0  # so many firings have left the backlog
+    failures: int = 0
+    last_error: str = ""
+
+
+class _Change(Struct, frozen=True, array_like=True):
+    name: str
+
+
+class Define(_Change, frozen=True, tag=1):
+    definition: Definition
+
+
+class Drop(_Change, frozen=True, tag=2):
+    pass
+
+
+class Pause(_Change, frozen=True, tag=3):
+    paused: bool
+
+
+class Enqueue(_Change, frozen=True, tag=4):
+    firing: Firing
+
+
+class Dequeue(_Change, frozen=True, tag=5):
+    """Takes the first firing out of a backlog. ``number`` firings must have left it before."""
+
+    number: int
+
+
+class Fail(_Change, frozen=True, tag=6):
+    error: str
+
+
+TriggerChange = Define | Drop | Pause | Enqueue | Dequeue | Fail
+
+encode_change = msgspec.msgpack.encode
+_CHANGES = msgspec.msgpack.Decoder(TriggerChange)
+
+
+def decode_change(data: bytes) -> TriggerChange:
+    """Read what ``encode_change`` has written. Raises ``CorruptionError``."""
+    try:
+        change: TriggerChange = _CHANGES.decode(data)
+    except msgspec.DecodeError as error:
+        raise CorruptionError(f"a change of a trigger is damaged: {error}") from error
+    return change
+
+
+class Triggers:
+    """The triggers of one database, in the order of their names."""
+
+    def __init__(self, by_name: Mapping[str, Trigger]) -> None:
+        self.by_name = by_name
+
+    @cached_property
+    def active(self) -> list[Trigger]:
+        """The triggers that a transaction can fire."""
+        return [trigger for trigger in self.by_name.values() if not trigger.paused]
+
+    @property
+    def backlog_count(self) -> int:
+        return sum([len(trigger.backlog) for trigger in self.by_name.values()])
+
+    @property
+    def size_bytes(self) -> int:
+        return sum([trigger.backlog_bytes for trigger in self.by_name.values()])
+
+    def changed(self, changes: Iterable[TriggerChange]) -> Triggers:
+        """Return the triggers after some changes.
+
+        Raises ``ConflictError`` if one was made for another state of its trigger.
+        """
+        by_name = dict(self.by_name)
+        for change in changes:
+            name = change.name
+            if (name in by_name) is isinstance(change, Define):
+                raise _conflict(name)
+            if isinstance(change, Define):
+                by_name[name] = Trigger(name, change.definition)
+                by_name = dict(sorted(by_name.items()))
+            elif isinstance(change, Drop):
+                del by_name[name]
+            else:
+                by_name[name] = _changed(by_name[name], change)
+        return Triggers(by_name)
+
+    def definitions_only(self) -> Triggers:
+        """Return the same triggers without their backlogs and failures."""
+        found = self.by_name.items()
+        return Triggers({name: Trigger(name, each.definition, each.paused) for name, each in found})
+
+    def parts(self) -> Iterator[bytes]:
+        """Yield pieces of bytes, from which ``with_part`` builds the triggers again."""
+        return map(msgspec.msgpack.encode, self.by_name.values())
+
+    def with_part(self, data: bytes) -> Triggers:
+        """Return the triggers with the next piece of ``parts``. Raises ``CorruptionError``."""
+        try:
+            trigger = msgspec.msgpack.decode(data, type=Trigger)
+        except msgspec.DecodeError as error:
+            raise CorruptionError(f"a stored trigger is damaged: {error}") from error
+        return Triggers({**self.by_name, trigger.name: trigger})
+
+
+NO_TRIGGERS = Triggers({})
+
+
+def _changed(trigger: Trigger, change: Pause | Enqueue | Dequeue | Fail) -> Trigger:
+    backlog, size = trigger.backlog, trigger.backlog_bytes
+    if isinstance(change, Enqueue):
+        size += len(change.firing.events)
+        return replace(trigger, backlog=(*backlog, change.firing), backlog_bytes=size)
+    if isinstance(change, Dequeue):
+        if not backlog or change.number != trigger.dequeued:
+            raise _conflict(trigger.name)
+        size -= len(backlog[0].events)
+        return replace(trigger, backlog=backlog[1:], backlog_bytes=size, dequeued=change.number + 1)
+    if isinstance(change, Fail):
+        return replace(trigger, failures=trigger.failures + 1, last_error=change.error)
+    return replace(trigger, paused=change.paused)
+
+
+def _conflict(name: str) -> ConflictError:
+    return ConflictError(
+        f"Another transaction has created, changed or dropped the trigger `{name}` since this one "
+        "began. Nothing of it was done; run it again."
+    )
