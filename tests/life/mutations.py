@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from itertools import islice
 from typing import Any, NamedTuple
 
 import pytest
@@ -14,7 +15,8 @@ import structlog
 from pytest import MonkeyPatch
 
 from rayft.actors.database.databases import quota
-from rayft.actors.database.execution.database import Databases
+from rayft.actors.database.execution.database import Database, Databases
+from rayft.actors.database.server import dispatch
 from rayft.actors.database.server.assembly import Assembly
 from rayft.actors.database.server.repair import erasure
 from rayft.actors.database.server.repair.lending import Lending
@@ -22,8 +24,9 @@ from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.actors.database.storage.block_directory import BlockDirectory
-from rayft.actors.tools.backup import choosing, retention, verification
+from rayft.actors.tools.backup import choosing, pruning, remote, retention, verification
 from rayft.actors.tools.backup.access import SavedAccess
+from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from tests.life import site
 from tests.life.running import live
@@ -180,6 +183,37 @@ def captured_changes_count_towards_the_quota(patch: MonkeyPatch) -> None:
 
     patch.setattr(quota, "shared_bytes", with_changes(quota.shared_bytes))
     patch.setattr(quota, "measured_bytes", with_changes(quota.measured_bytes))
+
+
+@mutation("create_nodes create_branch set_quota fill_parent_and_branches", servers=1)
+def branches_count_towards_the_quota(patch: MonkeyPatch) -> None:
+    patch.setattr(quota, "measured_bytes", quota.shared_bytes)
+
+
+@mutation("search_branches_of_the_past", servers=1)
+def siblings_lend_no_index(patch: MonkeyPatch) -> None:
+    lenders = Database._lenders
+    patch.setattr(Database, "_lenders", lambda *given: islice(lenders(*given), 1))
+
+
+@mutation("search_branches_of_the_past", servers=1)
+def branches_show_no_index(patch: MonkeyPatch) -> None:
+    patch.setattr(dispatch, "_own_indexes", lambda _: set())
+
+
+@mutation("create_nodes back_up_to_a_bucket", servers=1)
+def objects_are_renamed(patch: MonkeyPatch) -> None:
+    patch.setattr(remote, "_is_object_store", lambda _: False)
+
+
+@mutation("back_up_to_a_bucket", servers=1)
+def lease_must_be_deleted(patch: MonkeyPatch) -> None:
+    patch.setattr(Lease, "__exit__", lambda self, *_: self.location.remove(self._name))
+
+
+@mutation("back_up_to_a_bucket", servers=1)
+def empty_object_stops_pruning(patch: MonkeyPatch) -> None:
+    patch.setattr(pruning, "_backup_files", lambda at: {n for n in at.sizes() if ".backup" in n})
 
 
 def failure_without(name: str) -> str:

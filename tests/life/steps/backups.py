@@ -49,7 +49,7 @@ def _location(life: Life) -> Location:
     return location_of(str(_folder(life)))
 
 
-def _command(life: Life, run: Callable[[Sequence[str]], int], site: Site, *words: object) -> str:
+def command(life: Life, run: Callable[[Sequence[str]], int], site: Site, *words: object) -> str:
     """Run a command that must succeed, and return what it has said."""
     with redirect_stdout(io.StringIO()) as said, redirect_stderr(said):
         status = run([*map(str, words), "-a", site.address(site.running[0])])
@@ -102,7 +102,7 @@ def back_up_for_the_log(life: Life) -> None:
 
 @step(1)
 def back_up_once(life: Life) -> None:
-    _command(life, backup, life.site, _folder(life), "--keep=1")
+    command(life, backup, life.site, _folder(life), "--keep=1")
 
 
 @step(0.5)
@@ -118,7 +118,7 @@ def damage_archived_log(life: Life) -> None:
 def _restore_all(life: Life, site: Site, until: str, model: Model) -> None:
     """Restore everything into an empty cluster, and take what stays away out of the model."""
     flags = "--users", "--branches", "--until", until
-    said = _command(life, restore, site, _folder(life), *flags)
+    said = command(life, restore, site, _folder(life), *flags)
     left_out = said.partition("left out: the branches")[2].partition("\n")[0]
     for name, database in model.databases.items():
         database.past.clear()
@@ -151,11 +151,11 @@ def restore_a_copy(life: Life) -> None:
     require(len(databases) < DATABASES_MAX)
     name, original = life.choose(databases.items())
     target = f"copy{next(life.numbers)}"
-    _command(life, backup, life.site, file, "--force", "-d", name)
+    command(life, backup, life.site, file, "--force", "-d", name)
     if name != "neo4j" and not original.branches and life.rng.random() < 0.5:
         life.run(f"DROP DATABASE {name}")
         target = name
-    _command(life, restore, life.site, file, "--as", target)
+    command(life, restore, life.site, file, "--as", target)
     for user in original.readers:
         life.run(f"GRANT ACCESS ON DATABASE {target} TO {user}_role")
         life.run(f"GRANT MATCH {{*}} ON GRAPH {target} TO {user}_role")
