@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import faulthandler
 import os
+import signal
 import sys
 
 import pytest
@@ -64,6 +65,17 @@ def pytest_timeout_set_timer(item, settings):
 
 def pytest_runtest_logfinish():
     faulthandler.cancel_dump_traceback_later()
+
+
+@pytest.fixture(autouse=True)
+def signals_restored():
+    """Commands set handlers and a listener for their process's life, which here is not theirs."""
+    handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM)}
+    yield
+    if any(signal.getsignal(number) is not handler for number, handler in handlers.items()):
+        signal.set_wakeup_fd(-1)
+        for number, handler in handlers.items():
+            signal.signal(number, handler)
 
 
 @pytest.fixture

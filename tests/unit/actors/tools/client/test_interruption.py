@@ -58,14 +58,6 @@ class Site:
         return self.db.query("MATCH (n:Kept) RETURN count(n)").single()[0]
 
 
-@pytest.fixture(autouse=True)
-def no_listener() -> Iterator[None]:
-    """Tests of the command leave a listener behind, which ends the process after a SIGINT."""
-    listener = signal.set_wakeup_fd(-1)
-    yield
-    signal.set_wakeup_fd(listener)
-
-
 @pytest.fixture
 def site(tmp_path: Path) -> Iterator[Site]:
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
