@@ -187,6 +187,9 @@ class InProcessDatabase:
             assembly.machine_thread.save_before_end(LAST_SNAPSHOT_SECONDS_MAX)
 
     def _unlock(self, directory: DataDirectory) -> None:
+        if hasattr(self, "server") and (names := self.server.writing_threads()):
+            log.critical("the directory stays locked, because threads hang", threads=names)
+            return
         self._directory = None
         directory.unlock()
         directory.close()

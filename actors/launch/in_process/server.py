@@ -15,7 +15,7 @@ from functools import partial
 
 from rayft.actors.base.addresses import Place
 from rayft.actors.base.config import SEED_RAFT
-from rayft.actors.base.errors import DirectoryRefused, DiskFailure
+from rayft.actors.base.errors import DirectoryRefused, DiskFailure, RayftError
 from rayft.actors.base.logs import OwnLog, new_thread
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.reader_pool import ReaderPool
@@ -43,6 +43,8 @@ ADDRESS = "127.0.0.1:7001"
 # There is no follower to send heartbeats to; the ticks only drive the core's time-outs.
 HEARTBEAT_INTERVAL_MS = 500
 END_POLL_SECONDS = 0.005
+# A checkpoint of a large graph may take minutes to end. A thread that takes longer hangs.
+END_SECONDS_MAX = 900.0
 _NO_OTHER_SERVERS = (
     "This database runs inside a Python program (rayft.open), where it has one server. Nothing was "
     "done. To make it a cluster, close it and run: "
@@ -80,7 +82,7 @@ class InProcessServer:
         self._directory = directory
         self._fail = fail
         self._workers: dict[str, Worker] = {}
-        self._tasks: set[object] = set()  # a token for each further thread that may write files
+        self._tasks: dict[object, str] = {}  # the names of further threads that may write files
         query_log = OwnLog(directory.path / "log" / "query.log", SERVER_ID)
         cleanup.callback(query_log.close)
         inbox, self._readers = Inbox(), ReaderPool(fail)
@@ -137,14 +139,26 @@ class InProcessServer:
             self._fail(error)
 
     def _stop(self) -> None:
-        """Return only when no thread writes to the directory any more."""
+        """Return when no thread writes to the directory any more, or raise ``RayftError``."""
         self._loop.stop()
         self._timer.stop()
         self._readers.stop()
         with suppress(DiskFailure):  # of closing the log, whose acknowledged entries are synced
             self.assembly.stop()
-        while any(worker.is_alive() for worker in self._workers.values()) or self._tasks:
+        deadline = time.monotonic() + END_SECONDS_MAX
+        while names := self.writing_threads():
+            if time.monotonic() > deadline:
+                raise RayftError(
+                    f"{self._directory.path} stays locked until this program ends, because these "
+                    f"threads have not ended after {END_SECONDS_MAX:.0f} s: {', '.join(names)}. "
+                    "All acknowledged writes are on its disk."
+                )
             time.sleep(END_POLL_SECONDS)
+
+    def writing_threads(self) -> list[str]:
+        """The names of the running threads that may write to the directory."""
+        workers = (name for name, worker in self._workers.items() if worker.is_alive())
+        return [*workers, *list(self._tasks.values())]
 
     def _new_worker(
         self,
@@ -160,9 +174,9 @@ class InProcessServer:
             try:
                 task()
             finally:
-                self._tasks.discard(run)
+                del self._tasks[run]
 
-        self._tasks.add(run)
+        self._tasks[run] = name
         try:
             new_thread(name, run).start()
         except RuntimeError:  # from 3.12 on, Python starts no thread while the program exits

@@ -20,7 +20,9 @@ import neo4j
 import pytest
 
 import rayft
+from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.storage import disk
+from rayft.actors.launch.in_process.database import InProcessDatabase
 from rayft.actors.launch.options import parse, plan_launch
 
 
@@ -144,6 +146,22 @@ def test_a_failed_disk_closes_the_database(tmp_path: Path, monkeypatch: pytest.M
                 rayft.open(tmp_path)
         with rayft.open(tmp_path) as again:
             assert again.query("MATCH (n:Acknowledged) RETURN n").single()
+
+
+def test_a_thread_that_hangs_keeps_the_lock(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("rayft.actors.launch.in_process.server.END_SECONDS_MAX", 0.0)
+    opened, gate = InProcessDatabase(tmp_path, QuerySettings(), temporary=False), threading.Event()
+    opened.open()
+    opened.server._spawn("snapshot", gate.wait)
+    try:
+        opened.close()
+        assert "have not ended after 0 s: snapshot" in str(opened.failure)
+        with pytest.raises(rayft.RayftError, match="in use"):
+            rayft.open(tmp_path)
+    finally:
+        gate.set()
 
 
 def test_serving() -> None:
