@@ -100,29 +100,27 @@ def _take_over(address: str, only: str) -> None:
         taken = take_over(target, only)
     followed, names = listed(sorted(set(taken.sources.values()))), listed(list(taken.sources))
     click.echo(f"{address} does not follow {followed} any more, and takes writes to {names}")
-    click.echo(
-        "denials came only with each database's last whole copy, for the roles and users that "
-        "existed here then. Check SHOW PRIVILEGES before clients connect"
-    )
-    lags = _lags_at_source(taken, only)
+    click.echo("users, roles and grants are this cluster's own; only denials were carried over")
+    lags = _lags_at_source(address, taken, only)
     if lags == []:
-        click.echo(f"it has all transactions that {followed} has")
+        click.echo(f"it has all transactions and denials that {followed} has")
     for text in taken.last_known() if lags is None else lags:
         click.echo(f"warning: {text}", err=True)
 
 
-def _lags_at_source(taken: TakenOver, only: str) -> list[Lag] | None:
+def _lags_at_source(address: str, taken: TakenOver, only: str) -> list[Lag] | None:
     """What the source has beyond the standby; None unless that same cluster answers in time."""
     found: list[list[Lag]] = []
     if len({(report.source, report.source_cluster_id) for report in taken.reports}) != 1:
         return None
     report = taken.reports[0]
-    driver = new_driver(report.source)
+    driver, target = new_driver(report.source), new_driver(address)
+    has_all = not (only or report.only)
 
     def ask() -> None:
-        with suppress(DriverError, Neo4jError, OSError, ValueError), driver:
+        with suppress(DriverError, Neo4jError, OSError, ValueError), driver, target:
             if cluster_id(driver) == report.source_cluster_id:
-                found.append(compare_with_source(driver, taken, has_all=not (only or report.only)))
+                found.append(compare_with_source(driver, target, taken, has_all=has_all))
 
     _briefly(ask)
     return found[0] if found else None

@@ -176,6 +176,11 @@ def standby_follows_any_cluster(patch: MonkeyPatch) -> None:
     patch.setattr(standby_cluster, "check_source", lambda *_: None)
 
 
+@mutation("create_nodes create_user grant follow deny_or_revoke follow", servers=1)
+def standby_gets_no_later_denial(patch: MonkeyPatch) -> None:
+    patch.setattr(standby_cluster.Denials, "carry", lambda *_: None)
+
+
 @mutation("set_quota churn_under_quota", servers=1)
 def captured_changes_count_towards_the_quota(patch: MonkeyPatch) -> None:
     def with_changes(size: Callable[[Any], int]) -> Callable[[Any], int]:

@@ -139,6 +139,8 @@ class _Merge:
         numbered = directory.numbered(record.number) or record  # a dropped one leaves privileges
         if self._is_same_cluster and numbered.created_ms == record.created_ms:
             found = [numbered]
+        elif (target.uuid, target.name) == (record.uuid, record.name):
+            found = []
         else:
             copies = [one for one in directory if one.uuid == record.uuid and not one.is_branch]
             found = [one for one in copies if one.name == record.name] or copies

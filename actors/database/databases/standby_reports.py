@@ -17,6 +17,7 @@ from rayft.actors.database.databases.directory import Directory
 __all__ = [
     "LAGS_MAX",
     "LATE_SECONDS",
+    "REASON_CHARS_MAX",
     "REPORT_BYTES_MAX",
     "STANDBY_NOTE",
     "Lag",
@@ -32,6 +33,7 @@ __all__ = [
 LATE_SECONDS: Final = 60.0
 # A report names so many databases, and counts the others. Each checkpoint has all reports.
 LAGS_MAX: Final = 10
+REASON_CHARS_MAX: Final = 400
 REPORT_BYTES_MAX: Final = 32 * 1024
 STANDBY_NOTE: Final = "standby: "
 

@@ -57,6 +57,7 @@ from rayft.actors.database.state_machine.restore_state import StateSteps
 from rayft.actors.database.statements.restore_statements import (
     BeginRestore,
     CancelRestore,
+    DenialsWanted,
     EndRestore,
     PartOfRestore,
     StandbyStatus,
@@ -86,6 +87,7 @@ ENTRY_BYTES = log_commands.FRAGMENT_BYTES - 256
 _COPIES = 2
 # No further blocks are taken while so many bytes of them wait for a checkpoint.
 _HELD_BYTES_MAX = 3 * CHECKPOINT_BYTES
+_READING_STEPS = StandbyStatus(None), DenialsWanted()
 
 
 @dataclass(slots=True)
@@ -144,10 +146,12 @@ class Restorer:
         """
         query = context.request_as(Restore).statement.query
         statement = parse_restore(query, self._executor.parameters(context))
-        if self._writer.room.disk_refusal and statement != StandbyStatus(None):
+        if self._writer.room.disk_refusal and statement not in _READING_STEPS:
             raise no_room(self._writer.room.disk_refusal)
         if isinstance(statement, StandbyStatus):
             self._steps.status(context, statement.report)
+        elif isinstance(statement, DenialsWanted):
+            self._steps.denials(context)
         elif isinstance(statement, AccessRequest):
             self._steps.access(context, statement)
         elif isinstance(statement, BeginRestore):

@@ -1,4 +1,4 @@
-"""The steps of a restore that concern no graph: ACCESS, and the STATUS of a standby."""
+"""The steps of a restore that concern no graph: ACCESS, and a standby's DENIALS and STATUS."""
 
 from __future__ import annotations
 
@@ -9,6 +9,8 @@ from msgspec import json, structs
 from rayft.actors.base import formats
 from rayft.actors.database.auth.restored_access import AccessRequest, decide_access, readers_of
 from rayft.actors.database.auth.role_changes import refused
+from rayft.actors.database.auth.roles import EVERY_DATABASE, HOME_DATABASE
+from rayft.actors.database.auth.saved_access import denials_on, encode_access
 from rayft.actors.database.databases.standby_reports import StandbyReport
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
@@ -71,6 +73,21 @@ class StateSteps:
         formats.require(formats.ROLES, replica.format, "The denials of a backup")
         payload = log_commands.encode_users(UsersChanged(change, transaction_id(context)))
         self._writer.propose(payload, [(context, reply)])
+
+    def denials(self, context: RequestContext) -> None:
+        """Answer with the request that gives a standby the denials on this cluster's databases."""
+        replica, executor = self._replica, self._executor
+        for action in (_P.ALL_DBMS, _P.SHOW_USER, _P.SHOW_PRIVILEGE):
+            executor.guard.require(context.request, action)
+        records = list(replica.databases.directory.without_branches())
+        denials = denials_on(replica.users, records)
+        places = {
+            one.database for held in (*denials, *denials.roles.values()) for one in held.privileges
+        }
+        is_general = not places.isdisjoint((EVERY_DATABASE, HOME_DATABASE))
+        guarded = tuple((one, one.name) for one in records if is_general or one.number in places)
+        request = AccessRequest(replica.cluster_id, encode_access(denials), guarded)
+        executor.reply(context, context.reply(body=_row(request)))
 
     def status(self, context: RequestContext, report: StandbyReport | None) -> None:
         """Store a standby's report, or else answer with those that are stored."""

@@ -24,6 +24,7 @@
                                $tops, as JSON: the top blocks of each base and its branch
     RESTORE DATABASE CANCEL    $restore
     RESTORE DATABASE ACCESS    $access, and one row, both JSON (``auth/restored_access.py``)
+    RESTORE DATABASE DENIALS   one row: the $access that gives a standby this cluster's denials
     RESTORE DATABASE STATUS    stores a standby's $report, or else returns the stored ones, as JSON
 
 They are sent as autocommit statements. ``memgraph_ha backup`` and ``restore``, and ``backup`` and
@@ -51,6 +52,7 @@ from rayft.graph.errors import GraphError
 __all__ = [
     "BeginRestore",
     "CancelRestore",
+    "DenialsWanted",
     "EndRestore",
     "PartOfRestore",
     "RestoreStatement",
@@ -87,12 +89,23 @@ class StandbyStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class DenialsWanted:
+    """A standby's question for the denials of its source."""
+
+
+@dataclass(frozen=True, slots=True)
 class CancelRestore:
     restore: str
 
 
 RestoreStatement: TypeAlias = (
-    BeginRestore | PartOfRestore | EndRestore | CancelRestore | AccessRequest | StandbyStatus
+    BeginRestore
+    | PartOfRestore
+    | EndRestore
+    | CancelRestore
+    | AccessRequest
+    | DenialsWanted
+    | StandbyStatus
 )
 _T = TypeVar("_T")
 
@@ -109,6 +122,8 @@ def parse_restore(text: str, parameters: Mapping[str, Any]) -> RestoreStatement:
         if (request := _decoded(parameters, "access", AccessRequest)) is None:
             raise _wrong("$access is missing")
         return request
+    if verb == "DENIALS":
+        return DenialsWanted()
     if verb == "STATUS":
         report = _decoded(parameters, "report", StandbyReport)
         if report is not None and len(parameters["report"]) > REPORT_BYTES_MAX:

@@ -13,8 +13,10 @@ from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from rayft.actors.tools.backup.standby.database import NotFollowing, Progress
 from tests.life.life import Life, require, step
 from tests.life.model import Graph
-from tests.life.site import Site
+from tests.life.site import PASSWORD, Site
 from tests.life.steps.data import create_in
+
+_PASSWORD = f"'{PASSWORD}' CHANGE NOT REQUIRED"
 
 
 @dataclass
@@ -35,6 +37,16 @@ def _check_graphs(state: Following) -> None:
         assert state.site.graph(name) == graph, f"{name} differs on the standby"
 
 
+def _check_denials(life: Life, standby: Site) -> None:
+    """A standby may hide more than its source, because no denial is taken away there."""
+    for name, database in life.model.databases.items():
+        for user in database.readers:
+            allowed = database.seen_by(user, database.graph)
+            for key, node in standby.graph(name, user).items():
+                is_allowed = key in allowed and node.text in (None, allowed[key].text)
+                assert is_allowed, f"{user} sees {node} in {name} on the standby"
+
+
 @step(3)
 def follow(life: Life) -> None:
     state, code = life.state(Following), ""
@@ -49,11 +61,16 @@ def follow(life: Life) -> None:
             code = str(refusal).split()[-1]
         assert code, "the standby has followed another cluster without a decision"
         _check_graphs(state)
+    for user in life.model.users:  # who may read all that is not denied to them
+        state.site.run(f"CREATE USER {user} IF NOT EXISTS SET PASSWORD {_PASSWORD}")
+        state.site.run(f"CREATE ROLE {user}_role IF NOT EXISTS")
+        state.site.run(f"GRANT ROLE reader, {user}_role TO {user}")
     rounds = _rounds(life, replace=bool(code), confirmed=code)
     assert any(not progress.lags for progress in rounds), "the standby does not catch up"
     state.source = life.site
     state.graphs = {name: dict(one.graph) for name, one in life.model.databases.items()}
     _check_graphs(state)
+    _check_denials(life, state.site)
     assert not state.site.status().problems
 
 

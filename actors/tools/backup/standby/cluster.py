@@ -1,8 +1,8 @@
 """A standby for all databases of a cluster: one ``Standby`` for each, which take turns.
 
 Every few seconds the source's directory is read. A new database is created here and copied, and
-settings and aliases are kept alike. No database is read-only or stopped here, since it could then
-take no changes.
+settings, aliases and denials are kept alike. No database is read-only or stopped here, since it
+could then take no changes.
 
 The source's address may come to belong to another cluster, such as an empty one in the place of a
 lost one; ``source.py`` decides whether that one is followed. A copy that the source cannot
@@ -35,6 +35,7 @@ from rayft.actors.database.databases.directory import (
 from rayft.actors.database.databases.standby_reports import (
     LAGS_MAX,
     LATE_SECONDS,
+    REASON_CHARS_MAX,
     Lag,
     StandbyReport,
 )
@@ -56,6 +57,7 @@ from rayft.actors.tools.backup.standby.database import (
     persistently,
     run_statement,
 )
+from rayft.actors.tools.backup.standby.denials import Denials
 from rayft.actors.tools.backup.standby.source import check_source, exchange_reports
 from rayft.bolt import status as codes
 
@@ -71,7 +73,6 @@ AGAIN_SECONDS: Final = 30.0
 STOPPED_SECONDS: Final = 600.0
 # The standby gets a report this often, and whenever its problems change.
 REPORT_SECONDS: Final = LATE_SECONDS / 3
-_REASON_CHARS_MAX: Final = 400
 
 
 class StandbyCluster:
@@ -90,6 +91,7 @@ class StandbyCluster:
         self._address = address
         self._target = target
         self._only = only.lower()
+        self._denials = Denials(source, target)
         self._standbys: dict[str, Standby] = {}
         self._begun: dict[
             str, str
@@ -136,7 +138,7 @@ class StandbyCluster:
         last = self._last
         if last and last.taken_over_at is None and last.source == self._address:
             since = f" (last reached at {self._round_ended})" if self._round_ended else ""
-            self._publish(structs.replace(last, trouble=reason[:_REASON_CHARS_MAX] + since))
+            self._publish(structs.replace(last, trouble=reason[:REASON_CHARS_MAX] + since))
 
     def _publish(self, report: StandbyReport) -> None:
         with suppress(DriverError, Neo4jError):  # the standby notices a report that is too old
@@ -191,7 +193,7 @@ class StandbyCluster:
             progress = self._step(record)
         except (NotFollowing, Neo4jError, BackupRefused) as error:
             text = _text(error)
-            self._lags[name] = Lag(name, reason=text[:_REASON_CHARS_MAX])
+            self._lags[name] = Lag(name, reason=text[:REASON_CHARS_MAX])
             if self._is_changed(record):
                 self._directory_due = 0.0
                 return Progress(1, 0.0, 0)
@@ -276,6 +278,7 @@ class StandbyCluster:
         if cluster != self._cluster:
             self._meet(cluster, records[0].name if self._only else "")
         self._cluster, self._wanted = cluster, Directory(records)
+        unguarded = self._lags.get(SYSTEM_DATABASE)
         self._lags = {one.name: lag for one in records if (lag := self._lag_of(one, ours))}
         stopped = {record.name for record in records if not record.online}
         if stopped - self._stopped:
@@ -290,8 +293,18 @@ class StandbyCluster:
         for record in records:
             if record.name in self._begun:
                 self._copy_settings(record, ours)
+        self._carry_denials(ours, unguarded)
         if theirs.inherited and not ours.inherited and DEFAULT_DATABASE in self._begun:
             self._command(SET_FALLBACK)
+
+    def _carry_denials(self, ours: Directory, known: Lag | None) -> None:
+        """Give the copies their denials. ``known`` is what was missing the last time."""
+        present = {(one.name, one.uuid) for one in ours}
+        copies = {one.name for one in self._wanted if (one.name, one.uuid) in present}
+        if lag := self._denials.carry(copies - self._taken_over):
+            self._lags[lag.name] = lag
+            if lag != known:
+                self._report(str(lag))
 
     def _meet(self, cluster: str, only: str) -> None:
         """Accept the cluster that answers at the source's address, or raise ``NotFollowing``."""

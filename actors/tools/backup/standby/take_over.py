@@ -19,6 +19,7 @@ from neo4j.exceptions import Neo4jError
 from rayft.actors.database.databases.standby_reports import Lag, StandbyReport
 from rayft.actors.tools.backup.remote_directory import read_directory
 from rayft.actors.tools.backup.standby.database import NotFollowing, Standby, run_statement
+from rayft.actors.tools.backup.standby.denials import Denials
 from rayft.actors.tools.backup.standby.source import exchange_reports, standbys_of
 
 __all__ = ["TakenOver", "compare_with_source", "take_over"]
@@ -45,7 +46,7 @@ class TakenOver:
             found += report.problems(time.time())
             found += [str(lag) for lag in report.lags if not lag.is_problem]
             if not report.trouble:
-                found.append(f"what was written after {report.time_text} may be missing")
+                found.append(f"what was written or denied after {report.time_text} may be missing")
         return found
 
 
@@ -73,9 +74,14 @@ def take_over(target: neo4j.Driver, only: str = "") -> TakenOver:
     return taken
 
 
-def compare_with_source(source: neo4j.Driver, taken: TakenOver, *, has_all: bool) -> list[Lag]:
-    """What the source has beyond the standby. ``has_all``: it was to follow all databases."""
-    lags = []
+def compare_with_source(
+    source: neo4j.Driver, target: neo4j.Driver, taken: TakenOver, *, has_all: bool
+) -> list[Lag]:
+    """Fetch the source's last denials, and return what it still has beyond the standby.
+
+    ``has_all`` says that the standby was to follow all databases.
+    """
+    lags = [lag] if (lag := Denials(source, target).carry(taken.positions)) else []
     for record in read_directory(partial(run_statement, source)):
         name, there = record.name, Standby(source, "", source, record.name)
         if not has_all and name not in taken.sources:

@@ -262,5 +262,5 @@ DATABASE_FORMS: Final = (
         "RESTORE DATABASE BEGIN|END|CANCEL|ACCESS",
         lambda reader: RestoreDatabase(reader.keywords[-1]),
     ),
-    Form("RESTORE DATABASE PART|STATUS", lambda _: RestorePart()),
+    Form("RESTORE DATABASE PART|STATUS|DENIALS", lambda _: RestorePart()),
 )

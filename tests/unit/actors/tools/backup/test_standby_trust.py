@@ -141,7 +141,44 @@ def test_what_is_behind_is_said(pair: Pair, capsys: Capture, is_lost: bool) -> N
     warning = "warning: neo4j is behind" if is_lost else "warning: neo4j is 2 transactions behind"
     said = capsys.readouterr()
     assert warning in said.err and not pair.problems()
-    assert "denials came only with" in said.out
+
+
+def test_later_denials_hold_on_the_standby(pair: Pair, capsys: Capture) -> None:
+    def on(site: Site, *statements: str) -> None:
+        for statement in statements:
+            site.run(statement)
+
+    def seen(name: str) -> int:
+        with pair.target.driver_of("bob").session(database=name) as session:
+            return session.run("MATCH (n) RETURN count(n)").single()[0]
+
+    for site in (pair.source, pair.target):
+        on(site, f"CREATE USER bob SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
+        on(site, "GRANT ROLE reader TO bob")
+    on(pair.source, "CREATE ROLE blind", "GRANT ROLE blind TO bob")
+    on(pair.source, "DENY TRAVERSE ON GRAPH sales TO blind")
+    pair.until(lambda one: one.lags)
+    assert "without CREATE ROLE blind, GRANT ROLE blind TO bob" in pair.problems()
+    on(pair.target, "CREATE ROLE blind")
+    pair.until(lambda _: "without GRANT ROLE blind TO bob" in pair.problems())
+    on(pair.target, "GRANT ROLE blind TO bob")
+    pair.until()
+    assert (seen("sales"), seen("neo4j"), pair.problems()) == (0, 1, "")
+    on(pair.source, "DENY TRAVERSE ON GRAPH * TO blind", "CREATE ROLE late")
+    on(pair.source, "DENY WRITE ON GRAPH neo4j TO late")
+    assert follow(["--take-over", "-a", pair.target.address()]) == 0
+    assert seen("neo4j") == 0 and "without CREATE ROLE late" in capsys.readouterr().err
+
+
+def test_denials_that_an_older_release_cannot_send_are_named(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("rayft.actors.tools.backup.standby.denials._DENIALS", "RESTORE DATABASE X")
+    pair.source.run(denial := "DENY WRITE ON GRAPH sales TO PUBLIC")
+    pair.until(lambda one: one.lags)
+    assert "without DENY WRITE ON GRAPH" in pair.problems()
+    pair.target.run(denial)
+    pair.until()
 
 
 def test_a_command_that_has_ended_is_noticed(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:

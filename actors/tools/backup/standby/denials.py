@@ -1,0 +1,95 @@
+"""Gives a standby the denials of its source, and finds those that cannot hold there.
+
+Users, roles and grants are each cluster's own. But a denial that the standby lacks would open data
+to somebody who could not read it before. Denials are added as a restore adds them
+(``auth/restored_access.py``), which changes nothing if they are there. None is ever taken away.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from contextlib import suppress
+from functools import partial
+from typing import Any, Final, TypeAlias
+
+import neo4j
+from msgspec import json, structs
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.database.auth.restored_access import AccessRequest
+from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE
+from rayft.actors.database.databases.standby_reports import REASON_CHARS_MAX, Lag
+from rayft.actors.tools.backup.remote_directory import listed
+from rayft.actors.tools.backup.standby.database import run_statement
+from rayft.bolt import status as codes
+
+__all__ = ["Denials"]
+
+# The standby's writes wait while its leader works through the databases of one request.
+_DATABASES_PER_REQUEST: Final = 100
+_DENIALS: Final = "RESTORE DATABASE DENIALS"
+
+_Run: TypeAlias = Callable[[str, dict[str, Any]], list[Any]]
+
+
+class Denials:
+    """Carries denials from one cluster to the one that follows it."""
+
+    def __init__(self, source: neo4j.Driver, target: neo4j.Driver) -> None:
+        self._there = partial(run_statement, source, SYSTEM_DATABASE)
+        self._here = partial(run_statement, target, SYSTEM_DATABASE)
+        self._sent_for: object = None  # what both clusters had then; each sending is audited
+
+    def carry(self, names: Collection[str]) -> Lag | None:
+        """Add the denials on these databases to the standby, and return what is still missing.
+
+        Raises ``DriverError`` if a cluster is away.
+        """
+        try:
+            remedies = self._carry(names)
+        except Neo4jError as error:
+            if error.code != codes.STATEMENT_SYNTAX_ERROR:
+                return _lag(f"denials cannot be carried over: {error.message}")
+            remedies = sorted(_deny_commands(self._there) - _deny_commands(self._here))
+        if not remedies:
+            return None
+        return _lag(f"denials of the source do not hold here without {listed(remedies)}")
+
+    def _carry(self, names: Collection[str]) -> list[str]:
+        """Returns the statements that the standby needs for the source's roles with denials."""
+        request = json.decode(self._there(_DENIALS, {})[0][0], type=AccessRequest)
+        pairs = tuple(pair for pair in request.databases if pair[1] in names)
+        if not pairs:
+            return []
+        denials, ours = decode_access(request.saved), _roles_by_user(self._here)
+        present = {name for (name,) in self._here("SHOW ROLES YIELD role", {})}
+        state = request.saved, pairs, self._here(_DENIALS, {}), present, ours
+        unsent = () if state == self._sent_for else pairs
+        for start in range(0, len(unsent), _DATABASES_PER_REQUEST):
+            some = unsent[start : start + _DATABASES_PER_REQUEST]
+            saved = encode_access(denials_on(denials, [record for record, _ in some]))
+            part = structs.replace(request, saved=saved, databases=some)
+            self._here("RESTORE DATABASE ACCESS", {"access": json.encode(part)})
+        self._sent_for = state
+        roles = set(denials_on(denials, [record for record, _ in pairs]).roles)
+        remedies = [f"CREATE ROLE {name}" for name in sorted(roles - present)]
+        for user, held in _roles_by_user(self._there).items():
+            lacking = (held & roles) - ours.get(user, held)
+            remedies += [f"GRANT ROLE {name} TO {user}" for name in sorted(lacking)]
+        return remedies
+
+
+def _roles_by_user(run: _Run) -> dict[str, set[str]]:
+    return {user: set(roles) for user, roles in run("SHOW USERS YIELD user, roles", {})}
+
+
+def _deny_commands(run: _Run) -> set[str]:
+    """A cluster's denials as every release with privileges can tell them."""
+    with suppress(Neo4jError):
+        return {one for (one,) in run("SHOW PRIVILEGES AS COMMANDS", {}) if one.startswith("DENY")}
+    return set()
+
+
+def _lag(reason: str) -> Lag:
+    return Lag(SYSTEM_DATABASE, reason=reason[:REASON_CHARS_MAX])
