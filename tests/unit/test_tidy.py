@@ -21,8 +21,10 @@ import pytest
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("actors", "bolt", "graph", "rayft")
 
-FILE_LINES_MAX = 1_000
-FOLDER_MODULES_MAX = 25  # as many as can be taken in at a glance
+# Alarms for a file or a folder that has lost its subject. They lie far above the usual sizes, so
+# that nothing is divided or squeezed for the sake of a count.
+FILE_LINES_MAX = 1_500
+FOLDER_MODULES_MAX = 40
 FUNCTION_LINES_MAX = 70  # a screen; the docstring, which is the contract, is not counted
 
 # Files and functions that may be longer, each with its reason.
