@@ -1,29 +1,46 @@
-"""Values and names as Cypher text that makes them again."""
+"""Values and names as text in the notation of Cypher.
+
+``_Notation`` writes lists, maps, nodes, relationships and paths. The forms differ in what is left:
+
+    literal      makes the value again                date("2026-01-31")   (0.0 / 0.0)   "a"
+    shown        is for people, as in cypher-shell    2026-01-31           NaN           "a"
+    short_text   is for a notebook, and is cut off    2026-01-31           NaN           a
+    scalar_text  is for a cell of a file              2026-01-31           NaN           a
+
+Values may be the engine's or the driver's.
+"""
 
 from __future__ import annotations
 
+import json
 import math
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from itertools import count, starmap, takewhile
 from typing import Any, Final
 
+from neo4j import graph as driver
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.values import UUID
-from rayft.graph.values.number_vectors import NumberVector
+from rayft.graph.values import UUID, Node, Path, Relationship
+from rayft.graph.values.number_vectors import NumberVector, is_driver_vector, vector_type
 from rayft.graph.values.temporal.values import temporal_text
 
 __all__ = [
     "CONTROLS",
     "cypher_name",
-    "float_text",
     "literal",
-    "point_text",
     "quoted_name",
+    "scalar_text",
+    "short_text",
+    "shown",
     "temporal_function",
 ]
 
+_TEMPORAL: Final = (Date, DateTime, Duration, Time)
+_SCALARS: Final = frozenset((type(None), bool, int, float, str, *_TEMPORAL))
 _PLAIN_NAME: Final = re.compile(r"[^\W\d]\w*", re.ASCII)
 # Characters that control a terminal, or that no file in UTF-8 can hold.
 CONTROLS: Final = {
@@ -46,44 +63,128 @@ def quoted_name(name: str) -> str:
     return f"`{name.replace('`', '``')}`"
 
 
-def literal(value: Any) -> str:
-    """An expression that has this value, which can be a property."""
-    if value is None:
-        return "null"
-    if isinstance(value, bool):
-        return "TRUE" if value else "FALSE"
-    if isinstance(value, int):
+@dataclass(frozen=True, slots=True)
+class _Notation:
+    """A way to write values. ``scalar`` formats one that has no other values in it."""
+
+    scalar: Callable[[Any], str]
+    taken: Callable[[Any], Iterable[Any]] = iter  # the members of a list or map that are written
+
+    def text(self, value: Any) -> str:
+        if type(value) in _SCALARS:
+            return self.scalar(value)
+        if isinstance(value, (list, tuple)) and not isinstance(value, Point):
+            return f"[{', '.join(map(self.text, self.taken(value)))}]"
+        if isinstance(value, dict):
+            return self._map(value)
+        if isinstance(value, (Node, driver.Node)):
+            labels = value.labels if isinstance(value, Node) else sorted(value.labels)
+            return f"({self._entity(labels, value)})"
+        if isinstance(value, (Relationship, driver.Relationship)):
+            return f"[{self._entity((value.type,), value)}]"
+        if isinstance(value, (Path, driver.Path)):
+            steps = zip(value.relationships, value.nodes[1:], strict=True)
+            return self.text(value.nodes[0]) + "".join(starmap(self._step, self.taken(steps)))
+        return self._map(value) if isinstance(value, Mapping) else self.scalar(value)
+
+    def _map(self, value: Any) -> str:
+        pairs = [f"{cypher_name(key)}: {self.text(v)}" for key, v in self.taken(value.items())]
+        return f"{{{', '.join(pairs)}}}"
+
+    def _entity(self, names: Iterable[str], entity: Any) -> str:
+        text = "".join([f":{cypher_name(name)}" for name in names])
+        return f"{text} {self._map(entity)}".lstrip() if entity.keys() else text
+
+    def _step(self, step: Any, node: Any) -> str:
+        is_forward = step.end == node.id if type(step) is Relationship else step.end_node == node
+        return ("-{}->{}" if is_forward else "<-{}-{}").format(self.text(step), self.text(node))
+
+
+def scalar_text(value: Any) -> str:
+    """The usual text of a value that has no other values in it."""
+    if isinstance(value, str):
+        return value
+    if isinstance(value, float) and not math.isfinite(value):
+        return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
+    if type(value) in (int, float):
         return str(value)
-    if isinstance(value, float):
-        return float_text(value)
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, _TEMPORAL):
+        return temporal_text(value)
+    if isinstance(value, Point):
+        axes = [f"{axis}: {literal(float(x))}" for axis, x in zip("xyz", value, strict=False)]
+        return f"point({{{', '.join(axes)}, srid: {value.srid}}})"
+    return value.hex() if isinstance(value, (bytes, bytearray)) else str(value)
+
+
+def shown(value: Any) -> str:
+    """Format a value for people, with strings quoted and control characters escaped."""
+    text = _SHOWN.text(value)
+    return text if text.isprintable() else text.translate(CONTROLS)
+
+
+def _shown(value: Any) -> str:
     if isinstance(value, str):
         return f'"{value.translate(_ESCAPES)}"'
-    if isinstance(value, (Date, DateTime, Duration, Time)):
+    if type(value) is int or (type(value) is float and math.isfinite(value)):
+        return str(value)
+    if value is None or isinstance(value, bool):
+        return "NULL" if value is None else "TRUE" if value else "FALSE"
+    if isinstance(value, (bytes, bytearray)):
+        return f"0x{value.hex()}"
+    if isinstance(value, NumberVector) or is_driver_vector(value):
+        return _vector_text(value, _shown)
+    return scalar_text(value)
+
+
+def short_text(value: Any, chars_max: int) -> str:
+    """Format a value in at most ``chars_max`` characters, reading no more of it than that."""
+    members = count()  # each takes a character at least
+    notation = _Notation(
+        _short, lambda items: takewhile(lambda _: next(members) < chars_max, items)
+    )
+    text = value if isinstance(value, str) else notation.text(value)
+    return text if len(text) <= chars_max else f"{text[: chars_max - 1]}…"
+
+
+def _short(value: Any) -> str:
+    if isinstance(value, NumberVector):
+        return json.dumps(value.to_native())
+    is_text = value is None or isinstance(value, str)
+    return json.dumps(value, ensure_ascii=False) if is_text else scalar_text(value)
+
+
+def literal(value: Any) -> str:
+    """An expression that has this value, which can be a property."""
+    return _LITERAL.text(value)
+
+
+def _literal(value: Any) -> str:
+    if value is None or isinstance(value, (int, str)):
+        return "null" if value is None else _shown(value)
+    if isinstance(value, float):
+        if math.isfinite(value):
+            return str(value)
+        return f"({'0' if math.isnan(value) else '1' if value > 0 else '-1'}.0 / 0.0)"
+    if isinstance(value, _TEMPORAL):
         return f'{temporal_function(value)}("{temporal_text(value)}")'
-    if isinstance(value, Point):
-        return point_text(value)
     if isinstance(value, (bytes, bytearray)):
         # Cypher has no literal for bytes. APOC's function makes them of a string.
         text = literal(value.decode("latin-1"))
         return f'apoc.util.compress({text}, {{compression: "NONE", charset: "ISO-8859-1"}})'
     if isinstance(value, NumberVector):
-        numbers = value.numbers().tolist()
-        texts = ", ".join(map(literal, numbers))
-        return f"vector([{texts}], {len(numbers)}, {value.coordinate_type})"
-    if isinstance(value, UUID):
-        return f'uuid("{value}")'
-    if isinstance(value, Mapping):
-        pairs = [f"{cypher_name(key)}: {literal(member)}" for key, member in value.items()]
-        return f"{{{', '.join(pairs)}}}"
-    assert isinstance(value, Iterable), f"a {type(value).__name__} is no property"
-    return f"[{', '.join(map(literal, value))}]"
+        return _vector_text(value, _literal)
+    return f'uuid("{value}")' if isinstance(value, UUID) else _shown(value)
 
 
-def float_text(value: float) -> str:
-    """A float as an expression; there are no literals for those that are not finite."""
-    if math.isfinite(value):
-        return repr(value)
-    return "(0.0 / 0.0)" if math.isnan(value) else "(1.0 / 0.0)" if value > 0 else "(-1.0 / 0.0)"
+_SHOWN: Final = _Notation(_shown)
+_LITERAL: Final = _Notation(_literal)
+
+
+def _vector_text(value: Any, scalar: Callable[[Any], str]) -> str:
+    numbers = value.to_native()
+    return f"vector([{', '.join(map(scalar, numbers))}], {len(numbers)}, {vector_type(value)})"
 
 
 def temporal_function(value: Any) -> str:
@@ -94,10 +195,3 @@ def temporal_function(value: Any) -> str:
         return "date"
     name = "datetime" if isinstance(value, DateTime) else "time"
     return name if value.tzinfo is not None else f"local{name}"
-
-
-def point_text(value: Point) -> str:
-    """Format a point as Cypher, such as ``point({x: 1.0, y: 2.0, srid: 7203})``."""
-    names = ("x", "y", "z")[: len(value)]
-    parts = [f"{name}: {float_text(float(x))}" for name, x in zip(names, value, strict=True)]
-    return f"point({{{', '.join(parts)}, srid: {value.srid}}})"

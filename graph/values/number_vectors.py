@@ -17,11 +17,21 @@ from typing import Any, Final
 import numpy as np
 import numpy.typing as npt
 
-__all__ = ["COORDINATE_TYPES", "DIMENSIONS_MAX", "DISTANCES", "NORMS", "NumberVector", "numbers_of"]
+__all__ = [
+    "COORDINATE_TYPES",
+    "DIMENSIONS_MAX",
+    "DISTANCES",
+    "NORMS",
+    "NumberVector",
+    "is_driver_vector",
+    "numbers_of",
+    "vector_type",
+]
 
 # In the order in which vectors are sorted; a place in it stands for the type in stored bytes.
 COORDINATE_TYPES: Final = ("INTEGER8", "INTEGER16", "INTEGER32", "INTEGER", "FLOAT32", "FLOAT")
 _DTYPES: Final = tuple(np.dtype(code) for code in ("<i1", "<i2", "<i4", "<i8", "<f4", "<f8"))
+_DRIVER_TYPES: Final = ("i8", "i16", "i32", "i64", "f32", "f64")
 DIMENSIONS_MAX: Final = 4_096
 
 # What ``vector_distance`` and ``vector_norm`` can measure.
@@ -133,3 +143,14 @@ def numbers_of(value: Any) -> npt.NDArray[Any] | None:
     if found.ndim != 1 or found.dtype.kind not in "if" or not np.isfinite(found).all():
         return None
     return found
+
+
+def is_driver_vector(value: Any) -> bool:
+    """Whether a value is the driver's ``Vector``, which drivers before version 6 lack."""
+    return type(value).__module__ == "neo4j.vector"
+
+
+def vector_type(value: Any) -> str:
+    """The type of the coordinates of our vector or the driver's, as ``vector()`` takes it."""
+    kind = value.kind if type(value) is NumberVector else _DRIVER_TYPES.index(value.dtype.value)
+    return COORDINATE_TYPES[kind]

@@ -15,9 +15,9 @@ from typing import Any, Final
 
 from wcwidth import wcswidth, wcwidth
 
-from rayft.actors.tools.transfer.cypher_text import shown
-from rayft.actors.tools.transfer.json_values import json_value
+from rayft.actors.base.json_values import json_value
 from rayft.actors.tools.transfer.tables.spreadsheets import csv_lines
+from rayft.graph.cypher.literals import shown
 
 __all__ = ["FORMATS", "Row", "json_lines", "plain_lines", "table_lines"]
 

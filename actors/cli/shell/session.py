@@ -24,9 +24,8 @@ from rayft.actors.cli.shell.completion import read_schema
 from rayft.actors.cli.shell.interruption import Interrupted, Interruption
 from rayft.actors.cli.shell.output import FORMATS, Row
 from rayft.actors.cli.shell.summaries import summary_lines
-from rayft.actors.tools.transfer.cypher_text import shown
 from rayft.bolt import status as codes
-from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.literals import cypher_name, shown
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
 
 __all__ = ["COMMANDS", "EndOfShell", "ShellSession", "script_pieces"]

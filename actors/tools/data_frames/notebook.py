@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from rayft.actors.tools.data_frames.networkx_graphs import entities_in
 from rayft.actors.tools.data_frames.picture import graph_picture
-from rayft.actors.tools.data_frames.value_text import value_text
+from rayft.graph.cypher.literals import short_text
 from rayft.graph.values import Node, Relationship
 
 __all__ = ["ROWS_MAX", "result_html"]
@@ -52,7 +52,7 @@ def _table(fields: Sequence[str], rows: Sequence[Sequence[Any]]) -> str:
 
 
 def _cell(value: Any) -> str:
-    text = "<i>null</i>" if value is None else escape(value_text(value, _CELL_CHARS_MAX))
+    text = "<i>null</i>" if value is None else escape(short_text(value, _CELL_CHARS_MAX))
     side = "right" if type(value) in (int, float) else "left"
     return f'<td style="text-align:{side}">{text}</td>'
 

@@ -14,7 +14,7 @@ from typing import Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from rayft.actors.tools.data_frames.value_text import value_text
+from rayft.graph.cypher.literals import short_text
 from rayft.graph.values import Node, Relationship
 
 __all__ = ["graph_picture"]
@@ -150,8 +150,8 @@ def _points(points: Points) -> str:
 
 
 def _name(value: Any) -> str:
-    return escape(value_text(value, _NAME_CHARS))
+    return escape(short_text(value, _NAME_CHARS))
 
 
 def _tooltip(entity: Node | Relationship) -> str:
-    return f"<title>{escape(value_text(entity, 400))}</title>"
+    return f"<title>{escape(short_text(entity, 400))}</title>"

@@ -7,31 +7,17 @@ from typing import Any, Final
 
 from neo4j.time import DateTime
 
-from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
+from rayft.graph.values.number_vectors import (
+    COORDINATE_TYPES,
+    NumberVector,
+    is_driver_vector,
+    vector_type,
+)
 from rayft.graph.values.temporal.values import date_time_of_instant, epoch_nanos, zone_name
 
-__all__ = ["is_vector", "own_value", "vector_type", "with_local_times"]
+__all__ = ["own_value", "with_local_times"]
 
-# Of coordinates: the driver's name, and Cypher's.
-_COORDINATES: Final = {
-    "i8": "INTEGER8",
-    "i16": "INTEGER16",
-    "i32": "INTEGER32",
-    "i64": "INTEGER",
-    "f32": "FLOAT32",
-    "f64": "FLOAT",
-}
 _MAY_BE_ZONED: Final = frozenset((DateTime, list, dict))
-
-
-def is_vector(value: Any) -> bool:
-    """Whether a value is the driver's ``Vector``, which drivers before version 6 lack."""
-    return type(value).__module__ == "neo4j.vector"
-
-
-def vector_type(value: Any) -> str:
-    """The type of a vector's coordinates, as the function ``vector`` takes it."""
-    return _COORDINATES[str(value.dtype.value)]
 
 
 def with_local_times(value: Any) -> Any:
@@ -52,7 +38,7 @@ def with_local_times(value: Any) -> Any:
 
 def own_value(value: Any) -> Any:
     """Convert a property value from the driver's types to the engine's."""
-    if is_vector(value):
+    if is_driver_vector(value):
         return NumberVector.of(value.to_native(), COORDINATE_TYPES.index(vector_type(value)))
     if isinstance(value, list):
         return [own_value(member) for member in value]

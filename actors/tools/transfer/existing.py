@@ -18,7 +18,6 @@ from typing import Any, Final
 import numpy as np
 
 from rayft.actors.tools.transfer.cluster import Database
-from rayft.actors.tools.transfer.driver_values import is_vector
 from rayft.actors.tools.transfer.entity_batches import (
     KEY_SEPARATOR,
     Batch,
@@ -33,7 +32,7 @@ from rayft.actors.tools.transfer.typed_lists import list_text
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.values.number_vectors import NumberVector
+from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["SEVERAL", "Existing", "Matches", "has_first_nodes"]
@@ -248,6 +247,6 @@ def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = No
 def _comparable(value: Any) -> Hashable:
     if type(value) in (int, float):
         return id_text(value)
-    if isinstance(value, NumberVector) or is_vector(value):
+    if isinstance(value, NumberVector) or is_driver_vector(value):
         return tuple(value.to_native())
     return type_of(value), list_text(value, raw=False)[0]

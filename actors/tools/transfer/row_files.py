@@ -8,8 +8,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import IO, Any
 
+from rayft.actors.base.json_values import json_value
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.json_values import json_value
 from rayft.actors.tools.transfer.tables.parquet_rows import write_parquet_rows
 from rayft.actors.tools.transfer.tables.spreadsheets import csv_lines
 

@@ -6,9 +6,9 @@ import json
 from collections.abc import Iterable
 from typing import Any, Final
 
-from rayft.actors.tools.transfer.driver_values import is_vector
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.typed_text import text_of, type_of
+from rayft.graph.values.number_vectors import is_driver_vector
 
 __all__ = ["DELIMITER", "list_text", "member_texts"]
 
@@ -19,7 +19,7 @@ def member_texts(value: Any) -> list[Any] | None:
     """The texts of a list's members, as ``parse_list`` takes them; ``None`` for other values."""
     if isinstance(value, (bytes, bytearray)):
         return [str(byte if byte < 128 else byte - 256) for byte in value]  # as Java's bytes
-    if is_vector(value):
+    if is_driver_vector(value):
         return [text_of(member) for member in value.to_native()]
     if not isinstance(value, list):
         return None

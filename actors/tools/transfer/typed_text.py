@@ -8,7 +8,6 @@ Types have the names that ``neo4j-admin database import`` knows: ``long``, ``dou
 from __future__ import annotations
 
 import json
-import math
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
@@ -18,13 +17,16 @@ from uuid import UUID
 from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.actors.tools.transfer.driver_values import is_vector, vector_type
 from rayft.graph.cypher.functions import temporal_parse
 from rayft.graph.cypher.functions.spatial import point
-from rayft.graph.cypher.literals import point_text, temporal_function
+from rayft.graph.cypher.literals import scalar_text, temporal_function
 from rayft.graph.errors import GraphError
-from rayft.graph.values.number_vectors import COORDINATE_TYPES, NumberVector
-from rayft.graph.values.temporal.values import temporal_text
+from rayft.graph.values.number_vectors import (
+    COORDINATE_TYPES,
+    NumberVector,
+    is_driver_vector,
+    vector_type,
+)
 
 __all__ = [
     "DEFAULT_READING",
@@ -45,7 +47,7 @@ def type_of(value: Any) -> str:
     """The type of a property value, such as ``long`` or ``date[]``; ``[]`` of an empty list."""
     if isinstance(value, (bytes, bytearray)):
         return "byte[]"
-    if is_vector(value):
+    if is_driver_vector(value):
         return f"vector{{type:{vector_type(value)}}}"
     if isinstance(value, list):
         types = {type_of(member) for member in value}
@@ -71,19 +73,8 @@ def _scalar_type(value: Any) -> str:
 
 def text_of(value: Any) -> str:
     """Format a property value that is not a list as text for a file."""
-    if isinstance(value, str):
-        return value
-    if isinstance(value, bool):
-        return "true" if value else "false"
-    if isinstance(value, float):
-        if math.isfinite(value):
-            return repr(value)
-        return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
-    if isinstance(value, (Date, DateTime, Duration, Time)):
-        return temporal_text(value)
-    if isinstance(value, Point):
-        return point_text(value)[len("point(") : -1]
-    return str(value)
+    text = value if type(value) is str else scalar_text(value)
+    return text[len("point(") : -1] if isinstance(value, Point) else text
 
 
 # --- Reading --------------------------------------------------------------------------------------

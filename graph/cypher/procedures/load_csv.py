@@ -91,7 +91,10 @@ def load_csv(source: CsvSource) -> Procedure:
                 call.execution.context.notify(found)
             if headers and names is None:
                 names, lines, numbers = lines[0], lines[1:], numbers[1:]
-            rows = [[None if field == empty else field for field in line] for line in lines]
+            rows: list[list[Any]] = [
+                [None if field == empty else field for field in line] if empty in line else line
+                for line in lines
+            ]
             values: list[Any] = rows if names is None else [_map(names, row) for row in rows]
             columns = {
                 "row": objects(values),

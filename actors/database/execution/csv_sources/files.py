@@ -8,7 +8,6 @@ resolved, and it must be a plain file inside the real folder. A file whose name 
 
 from __future__ import annotations
 
-import csv
 import gzip
 import io
 import os
@@ -16,11 +15,12 @@ import re
 import stat
 import zipfile
 import zlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from typing import IO, NoReturn
 from urllib.parse import unquote
 
+from rayft.actors.base.csv_reader import RECORD_CHARS_MAX, BadRecord, Fault, read_records
 from rayft.actors.database.execution.csv_sources.downloads import DownloadFailed, Downloads
 from rayft.graph.cypher.procedures.csv_layout import DELIMITERS, delimiter_advice
 from rayft.graph.cypher.procedures.load_csv import NO_FILES_MESSAGE, CsvForm, CsvLines, shown_name
@@ -31,9 +31,9 @@ __all__ = ["CsvFiles"]
 FAILED = "Neo.ClientError.Statement.ExternalResourceFailed"
 # The number of lines in a batch.
 LINES = 1_000
-# A field may be as long as a property (``graph.limits.VALUE_BYTES_MAX``); the default is 128 KiB.
-FIELD_CHARS_MAX = 64 * 2**20
-LINE_CHARS_MAX = 2 * FIELD_CHARS_MAX
+LINE_CHARS_MAX = 2 * RECORD_CHARS_MAX
+# So much text is split at once, while no other thread runs.
+_PIECE_CHARS = 1 << 16
 _SCHEME = re.compile(r"([A-Za-z][A-Za-z0-9+.-]+):")
 _ENDINGS = {b"\x1f\x8b\x08": ".gz", b"PK\3": ".zip"}
 
@@ -107,47 +107,45 @@ def _split(
     name: str, text: IO[str], form: CsvForm, check: Callable[[], None]
 ) -> Iterator[tuple[list[int], list[list[str]]]]:
     """Parse CSV text, and yield batches of line numbers with those lines' fields."""
-    latest = ""
+    done = 0  # lines
 
-    def raw_lines() -> Iterator[str]:
-        nonlocal latest
+    def pieces() -> Iterator[str]:
         # A small packed file may hold a line larger than memory, or empty lines without end.
-        while latest := text.readline(LINE_CHARS_MAX):
-            if len(latest) == LINE_CHARS_MAX:
-                _fail(name, f"line {reader.line_num + 1} has {LINE_CHARS_MAX} characters or more")
-            if not reader.line_num % LINES:
-                check()
-            yield latest
+        while piece := text.read(_PIECE_CHARS):
+            check()
+            if len(rest := text.readline(LINE_CHARS_MAX)) == LINE_CHARS_MAX:
+                line = done + piece.count("\n") + 1
+                _fail(name, f"line {line} has {LINE_CHARS_MAX} characters or more")
+            yield _with_doubled_quotes(piece + rest, form)
 
-    plain = _with_doubled_quotes(raw_lines(), form)
-    # The limit is that of the whole process, which may be a user's.
-    csv.field_size_limit(max(csv.field_size_limit(), FIELD_CHARS_MAX))
-    reader = csv.reader(plain, delimiter=form.delimiter, quotechar=form.quote, strict=True)
-    found, numbers, chars = list[list[str]](), list[int](), 0
-    while True:
-        try:
-            line = next(reader)
-        except StopIteration:
-            break
-        except csv.Error as error:
-            if not form.ignore_bad:
-                others = [d for d in DELIMITERS if d != form.delimiter and form.quote + d in latest]
-                advice = f". It {delimiter_advice(others[0])}" if others else ""
-                _fail(name, f"line {reader.line_num} is not well-formed: {error}{advice}")
-            continue
-        except UnicodeDecodeError as error:
-            _fail(name, f"after line {reader.line_num} it is not UTF-8: {error.reason}")
-        except (OSError, EOFError, zlib.error, zipfile.BadZipFile) as error:
-            _fail(name, f"it cannot be read after line {reader.line_num}: {error}")
-        if line:
-            found.append(line)
-            numbers.append(reader.line_num)
-            chars += sum(map(len, line))
-            if len(found) == LINES or chars > FIELD_CHARS_MAX:
-                yield numbers, found
-                found, numbers, chars = [], [], 0
-    if found:
-        yield numbers, found
+    numbers, rows, chars = list[int](), list[list[str]](), 0
+    try:
+        for records in read_records(pieces(), form.delimiter, form.quote):
+            lines, found, start = records.last_lines.tolist(), records.rows(), 0
+            done, chars = max(lines, default=done), chars + records.chars
+            for end, fault in (*records.faults.items(), (len(lines), None)):
+                numbers += lines[start:end]
+                rows += found[start:end]
+                start = end + 1
+                while len(rows) >= LINES or (rows and chars > RECORD_CHARS_MAX):
+                    yield numbers[:LINES], rows[:LINES]
+                    numbers, rows, chars = numbers[LINES:], rows[LINES:], 0
+                if fault and not form.ignore_bad:
+                    _fail(name, f"line {lines[end]} is not well-formed: {_why(fault, form)}")
+    except BadRecord as error:
+        if not (form.ignore_bad and error.is_last):
+            _fail(name, f"line {error.line} is not well-formed: {error}")
+    except UnicodeDecodeError as error:
+        _fail(name, f"after line {done} it is not UTF-8: {error.reason}")
+    except (OSError, EOFError, zlib.error, zipfile.BadZipFile) as error:
+        _fail(name, f"it cannot be read after line {done}: {error}")
+    if rows:
+        yield numbers, rows
+
+
+def _why(fault: Fault, form: CsvForm) -> str:
+    others = [d for d in DELIMITERS if d != form.delimiter and form.quote + d in fault.rest]
+    return f"{fault}. It {delimiter_advice(others[0])}" if others else str(fault)
 
 
 def _only_member(name: str, file: IO[bytes]) -> IO[bytes]:
@@ -164,20 +162,23 @@ def _only_member(name: str, file: IO[bytes]) -> IO[bytes]:
         _fail(name, f"it cannot be unpacked: {error}")
 
 
-def _with_doubled_quotes(lines: Iterable[str], form: CsvForm) -> Iterator[str]:
+def _with_doubled_quotes(text: str, form: CsvForm) -> str:
     """Rewrite quotes that a backslash escapes, as MySQL writes them, as doubled quotes.
 
     Only lines in which the backslash can be nothing else are changed: a field may end in one, as
     the names of Windows' folders do.
     """
+    if f"\\{form.quote}" not in text:
+        return text
     quote = re.escape(form.quote)
     certain = re.compile(rf"\\{quote}[^{quote}{re.escape(form.delimiter)}\r\n]")
     escaped = re.compile(rf"\\([\\{quote}])")
-    for line in lines:
-        if "\\" in line and certain.search(line):
-            yield escaped.sub(lambda found: "\\" if found[1] == "\\" else found[1] * 2, line)
-        else:
-            yield line
+    return "".join(
+        escaped.sub(lambda found: "\\" if found[1] == "\\" else found[1] * 2, line)
+        if certain.search(line)
+        else line
+        for line in io.StringIO(text, newline="")
+    )
 
 
 _WHERE = (

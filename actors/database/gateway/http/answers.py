@@ -14,7 +14,8 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
-from rayft.actors.database.gateway.http.json_values import plain, typed
+from rayft.actors.base.json_values import query_api_value
+from rayft.actors.database.gateway.http.typed_json import typed
 
 __all__ = ["PLAIN_JSON", "TYPED_JSON", "Document", "Lines", "answer_form", "is_typed", "summary_of"]
 
@@ -33,7 +34,7 @@ class Document:
 
     def __init__(self, media_type: str) -> None:
         self.media_type = media_type
-        self._value = typed if is_typed(media_type) else plain
+        self._value = typed if is_typed(media_type) else query_api_value
         self._in_data = False
         self._any_row = False
 
@@ -67,7 +68,7 @@ class Lines:
 
     def __init__(self, media_type: str) -> None:
         self.media_type = media_type
-        self._value = typed if is_typed(media_type.removesuffix("+jsonl")) else plain
+        self._value = typed if is_typed(media_type.removesuffix("+jsonl")) else query_api_value
 
     def head(self, fields: Sequence[str]) -> bytes:
         return _event("Header", {"fields": fields})
@@ -175,7 +176,7 @@ def _plan(
 def _planned(node: Mapping[str, Any]) -> dict[str, Any]:
     return {
         "operatorType": node["operatorType"],
-        "arguments": plain(node["args"]),
+        "arguments": query_api_value(node["args"]),
         "identifiers": node["identifiers"],
     }
 

@@ -8,7 +8,7 @@ from typing import Any, NoReturn
 
 from rayft.actors.database.gateway.http.bolt_client import DIALECT
 from rayft.actors.database.gateway.http.exchange import Refused
-from rayft.actors.database.gateway.http.json_values import ValueRefused, value_of
+from rayft.actors.database.gateway.http.typed_json import ValueRefused, value_of
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.bolt.hydration import packer_for

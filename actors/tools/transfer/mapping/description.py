@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from rayft.actors.tools.transfer.cypher_text import shown
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference
+from rayft.graph.cypher.literals import shown
 
 __all__ = ["describe"]
 

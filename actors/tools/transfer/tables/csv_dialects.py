@@ -17,8 +17,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import IO, Any, Final, cast
 
+from rayft.actors.base.csv_reader import BadRecord
 from rayft.actors.tools.transfer.tables.csv_blocks import BLOCK_CHARS, Block, read_blocks
-from rayft.actors.tools.transfer.tables.csv_records import BadRecord
 from rayft.actors.tools.transfer.text_files import TextFile
 
 __all__ = ["DIALECTS", "NULL_CELL", "Dialect", "find_dialect"]

@@ -11,6 +11,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Final
 
+from rayft.actors.base.csv_reader import BadRecord
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.tables.csv_blocks import Block, take_records
 from rayft.actors.tools.transfer.tables.csv_dialects import (
@@ -19,7 +20,7 @@ from rayft.actors.tools.transfer.tables.csv_dialects import (
     Dialect,
     find_dialect,
 )
-from rayft.actors.tools.transfer.tables.csv_records import BadRecord, find_layout, records
+from rayft.actors.tools.transfer.tables.csv_layouts import find_layout
 from rayft.actors.tools.transfer.tables.table import Table, table_name
 from rayft.actors.tools.transfer.tables.type_guess import ZERO_DATES
 from rayft.actors.tools.transfer.text_files import TextFile
@@ -63,7 +64,7 @@ class CsvTable(Table):
         ]
         for file, found in zip(self._files, self._dialects, strict=True):
             if file.quotes % 2 and found.has_quotes:
-                _find_open_quote(file, found, layout.delimiter)
+                _find_open_quote(file, found, layout.delimiter, len(layout.header))
         lines = max(sum(file.lines - 1 for file in self._files) - self._layout.header_line, 0)
         super().__init__(table_name(paths[0]), str(paths[0]), self._layout.header, lines, paths)
         self.notes += layout.notes
@@ -119,11 +120,10 @@ def _has_blank_delimiter(sample: Sequence[str]) -> bool:
     return len(rows) > 1 and len(widths) == 1 and min(widths) > 1 and are_numbers
 
 
-def _find_open_quote(file: TextFile, dialect: Dialect, delimiter: str) -> None:
+def _find_open_quote(file: TextFile, dialect: Dialect, delimiter: str, width: int) -> None:
     """Refuse a file with an unclosed quote, which would make all the rest one cell."""
-    with dialect.open(file, delimiter) as lines:
-        try:
-            for _ in records(lines, delimiter):
-                pass
-        except BadRecord as error:
-            raise FileProblem(f"{file.path}:{error.line}: {error}") from None
+    try:
+        for _ in dialect.blocks(file, delimiter, width):
+            pass
+    except BadRecord as error:
+        raise FileProblem(f"{file.path}:{error.line}: {error}") from None

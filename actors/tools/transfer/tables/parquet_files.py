@@ -18,11 +18,11 @@ from typing import Any, Final
 
 import numpy as np
 
-from rayft.actors.tools.transfer.driver_values import is_vector
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.tables.csv_writer import new_path
 from rayft.actors.tools.transfer.typed_lists import member_texts
 from rayft.actors.tools.transfer.typed_text import text_of, type_of
+from rayft.graph.values.number_vectors import is_driver_vector
 
 __all__ = ["ROWS", "ParquetWriter", "import_arrow"]
 
@@ -169,7 +169,7 @@ def _cell(value: Any, kind: str) -> Any:
     """Convert a value for a Parquet column: it stays, or becomes text or a list of texts."""
     if kind.removesuffix("[]") in _NATIVE or isinstance(value, bytes):
         return value
-    if is_vector(value):
+    if is_driver_vector(value):
         return list(map(int if kind == _LONG_VECTOR else float, value.to_native()))
     texts = member_texts(value)
     if texts is None:

@@ -15,8 +15,8 @@ from typing import IO, Any
 
 from neo4j.time import Date, DateTime, Time
 
+from rayft.actors.base.json_values import json_value
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.json_values import json_value
 from rayft.actors.tools.transfer.tables.parquet_files import ROWS, import_arrow
 
 __all__ = ["write_parquet_rows"]

@@ -16,8 +16,8 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain
 from typing import Any, Final
 
-from rayft.actors.tools.transfer.cypher_text import shown
-from rayft.actors.tools.transfer.json_values import json_value
+from rayft.actors.base.json_values import json_value
+from rayft.graph.cypher.literals import shown
 
 __all__ = ["csv_lines", "guarded", "unguarded"]
 

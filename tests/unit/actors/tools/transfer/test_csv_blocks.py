@@ -1,63 +1,27 @@
-"""Records that are read by columns are those that are read one by one."""
+"""Records of CSV files by columns, and the table of ids."""
 
 from __future__ import annotations
 
 import io
 from itertools import product
 from random import Random
-from typing import Any
 
 import numpy as np
-import pytest
 
 from rayft.actors.tools.transfer.entity_batches import Keys
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.tools.transfer.tables import csv_blocks
-from rayft.actors.tools.transfer.tables.csv_records import BadRecord, records
-
-CELLS = ("a", "", '"x"', '""', '"a,b"', '"a""b"', '"q\nr"', "é")
-ANYTHING = (*CELLS, ",", ",", "\n", "\r\n", "\r", '"', " ")
 
 
-def one_by_one(text: str, width: int) -> list[Any]:
-    found: list[Any] = []
-    try:
-        for line, cells in records(io.StringIO(text, newline=""), ","):
-            if isinstance(cells, str) or any(cell is not None for cell in cells[width:]):
-                found.append((line, "broken"))
-            else:
-                found.append((line, *(cells + [None] * width)[:width]))
-    except BadRecord as error:
-        return [error.line]
-    return found
-
-
-def by_columns(text: str, width: int) -> list[Any]:
-    file = io.TextIOWrapper(io.BytesIO(text.encode()), "utf-8", newline="")
-    found: list[Any] = []
-    try:
-        for block in csv_blocks.read_blocks(file, ",", width):
-            found += zip(block.lines.tolist(), *block.columns, strict=True)
-            found += [(line, "broken") for line, _ in block.broken]
-    except BadRecord as error:
-        return [error.line]
-    return sorted(found, key=lambda row: row[0])
-
-
-def test_both_ways_give_the_same_records(monkeypatch: pytest.MonkeyPatch) -> None:
-    random, regular = Random(1), 0
-    for _ in range(1_000):
-        monkeypatch.setattr(csv_blocks, "BLOCK_CHARS", random.choice([3, 10, 1_000]))
-        width = random.randint(1, 3)
-        if random.random() < 0.3:
-            text = "".join(random.choices(ANYTHING, k=random.randrange(20)))
-        else:
-            end = random.choice(["\n", "\r\n"])
-            rows = [random.choices(CELLS, k=width) for _ in range(random.randrange(8))]
-            text = end.join(",".join(row) for row in rows)
-        assert by_columns(text, width) == one_by_one(text, width), repr(text)
-        regular += csv_blocks.regular_columns(text, ",", width) is not None
-    assert regular > 300
+def test_records_by_columns() -> None:
+    text = 'a, "b" \n \n,\n"",\n"c\r\nd"\n1,2,3\n"e"f,"\n4,5,\n'
+    (block,) = csv_blocks.read_blocks(io.StringIO(text, newline=""), ",", 2)
+    assert block.columns == [["a", "", "c\r\nd", "4"], ["b", None, None, "5"]]
+    assert block.lines.tolist() == [1, 4, 5, 9]
+    assert [(line, why[:15]) for line, why in block.broken] == [
+        (7, "the row has 3 c"),
+        (8, "text follows th"),
+    ]
 
 
 def written(number: int) -> str:

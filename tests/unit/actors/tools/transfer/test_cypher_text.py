@@ -11,10 +11,9 @@ from neo4j.spatial import CartesianPoint, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 from pytz import FixedOffset, timezone
 
-from rayft.actors.tools.transfer.cypher_text import shown
-from rayft.actors.tools.transfer.json_values import json_value
+from rayft.actors.base.json_values import json_value
 from rayft.actors.tools.transfer.tables.spreadsheets import guarded, unguarded
-from rayft.graph.cypher.literals import cypher_name, literal
+from rayft.graph.cypher.literals import cypher_name, literal, shown
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.values.number_vectors import NumberVector

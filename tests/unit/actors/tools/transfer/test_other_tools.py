@@ -14,8 +14,8 @@ import pytest
 from import_run import Command, command
 from neo4j.time import Date
 
-from rayft.actors.tools.transfer.cypher_text import shown
 from rayft.actors.tools.transfer.tables import csv_blocks
+from rayft.graph.cypher.literals import shown
 
 __all__ = ["command"]
 

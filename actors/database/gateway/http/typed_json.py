@@ -1,17 +1,15 @@
-"""Values as JSON, as Neo4j's Query API has them: plain, or with their types.
+"""Values as JSON with their types, as Neo4j's Query API has them.
 
-Plain JSON is for people and scripts: dates and points are texts, and large numbers are numbers.
 Typed JSON says what each value is, ``{"$type": "Integer", "_value": "1"}``, so that nothing is lost
 on the way; parameters may come like that, too.
 
-Source: https://neo4j.com/docs/query-api/current/plain-json/ and typed-json/.
+Source: https://neo4j.com/docs/query-api/current/typed-json/.
 """
 
 from __future__ import annotations
 
-import math
 import re
-from base64 import b64decode, b64encode
+from base64 import b64decode
 from collections.abc import Callable
 from datetime import UTC
 from functools import cache
@@ -20,13 +18,13 @@ from typing import Any
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.actors.base.json_values import end_ids, json_value, path_steps, well_known_text
 from rayft.graph.cypher.runtime.value_arithmetic import float_text
 from rayft.graph.errors import GraphError
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
-from rayft.graph.values.element_ids import node_element_id
 from rayft.graph.values.temporal.values import temporal_text, zone_name
 
-__all__ = ["ValueRefused", "plain", "typed", "value_of"]
+__all__ = ["ValueRefused", "typed", "value_of"]
 
 # In the order of ``COORDINATE_TYPES``.
 _COORDINATES = ("INT8", "INT16", "INT32", "INT64", "FLOAT32", "FLOAT64")
@@ -34,78 +32,6 @@ _COORDINATES = ("INT8", "INT16", "INT32", "INT64", "FLOAT32", "FLOAT64")
 
 class ValueRefused(Exception):
     """A parameter in typed JSON is not valid."""
-
-
-def _point_text(point: Point) -> str:
-    """Format a point in the extended well-known text of PostGIS."""
-    numbers = " ".join(float_text(float(number)) for number in point)
-    return f"SRID={point.srid};POINT {'Z ' if len(point) == 3 else ''}({numbers})"
-
-
-# --- plain ----------------------------------------------------------------------------------------
-
-
-def plain(value: Any) -> Any:
-    """Convert a value of the engine to plain JSON, as ``json.dumps`` takes it."""
-    write = _PLAIN.get(type(value))
-    return value if write is None else write(value)
-
-
-def _plain_float(value: float) -> Any:
-    return value if math.isfinite(value) else float_text(value)
-
-
-def _plain_map(value: dict[str, Any]) -> dict[str, Any]:
-    return {key: plain(item) for key, item in value.items()}
-
-
-def _plain_datetime(value: DateTime) -> str:
-    return temporal_text(value).partition("[")[0]  # Neo4j leaves out the name of the zone here
-
-
-def _plain_node(node: Node) -> dict[str, Any]:
-    return {
-        "elementId": node.element_id,
-        "labels": list(node.labels),
-        "properties": _plain_map(node.properties),
-    }
-
-
-def _plain_relationship(found: Relationship) -> dict[str, Any]:
-    return {
-        "elementId": found.element_id,
-        "startNodeElementId": node_element_id(found.database, found.start),
-        "endNodeElementId": node_element_id(found.database, found.end),
-        "type": found.type,
-        "properties": _plain_map(found.properties),
-    }
-
-
-def _steps(path: Path) -> list[Any]:
-    """The nodes and relationships of a path, alternating."""
-    steps: list[Any] = [path.nodes[0]]
-    for relationship, node in zip(path.relationships, path.nodes[1:], strict=True):
-        steps += (relationship, node)
-    return steps
-
-
-_PLAIN: dict[type, Callable[[Any], Any]] = {
-    float: _plain_float,
-    list: lambda value: [plain(item) for item in value],
-    dict: _plain_map,
-    bytes: lambda value: b64encode(value).decode(),
-    Node: _plain_node,
-    Relationship: _plain_relationship,
-    Path: lambda value: [plain(step) for step in _steps(value)],
-    DateTime: _plain_datetime,
-    NumberVector: NumberVector.to_native,
-    UUID: str,
-    **dict.fromkeys((Date, Time, Duration), temporal_text),
-    **dict.fromkeys((Point, CartesianPoint, WGS84Point), _point_text),
-}
-
-
-# --- typed ----------------------------------------------------------------------------------------
 
 
 def typed(value: Any) -> dict[str, Any]:
@@ -137,10 +63,11 @@ def _typed_node(node: Node) -> dict[str, Any]:
 
 
 def _typed_relationship(found: Relationship) -> dict[str, Any]:
+    start, end = end_ids(found)
     return {
         "_element_id": found.element_id,
-        "_start_node_element_id": node_element_id(found.database, found.start),
-        "_end_node_element_id": node_element_id(found.database, found.end),
+        "_start_node_element_id": start,
+        "_end_node_element_id": end,
         "_type": found.type,
         "_properties": _typed_map(found.properties),
     }
@@ -162,19 +89,19 @@ _TYPED: dict[type, tuple[str | Callable[[Any], str], Callable[[Any], Any]]] = {
     int: ("Integer", str),
     float: ("Float", float_text),
     str: ("String", _itself),
-    bytes: ("Base64", _PLAIN[bytes]),
+    bytes: ("Base64", json_value),
     list: ("List", lambda value: [typed(item) for item in value]),
     dict: ("Map", _typed_map),
     Date: ("Date", temporal_text),
     Time: (_time_type, temporal_text),
     DateTime: (_datetime_type, temporal_text),
     Duration: ("Duration", temporal_text),
-    **dict.fromkeys((Point, CartesianPoint, WGS84Point), ("Point", _point_text)),
+    **dict.fromkeys((Point, CartesianPoint, WGS84Point), ("Point", well_known_text)),
     NumberVector: ("Vector", _typed_vector),
     UUID: ("UUID", str),
     Node: ("Node", _typed_node),
     Relationship: ("Relationship", _typed_relationship),
-    Path: ("Path", lambda value: [typed(step) for step in _steps(value)]),
+    Path: ("Path", lambda value: [typed(step) for step in path_steps(value)]),
 }
 
 

@@ -1,0 +1,161 @@
+"""The CSV reader of LOAD CSV and of the importer (RFC 4180).
+
+A piece of text is split at once, so that no Python code sees a single character. A regular
+expression takes the quoted cells out, and leaves one quote in the place of each. What remains is
+split at its line ends and delimiters, and the quoted cells are put back.
+
+Python's ``csv`` cannot tell an empty cell from ``""``, which ``neo4j-admin database import`` does.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from io import StringIO
+from itertools import compress, repeat
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["RECORD_CHARS_MAX", "BadRecord", "Fault", "Records", "read_records"]
+
+# What a quote that is never closed may take with it. A cell may be as long as a property.
+RECORD_CHARS_MAX: Final = 64 * 2**20
+
+
+class BadRecord(ValueError):
+    """The record that begins on ``line`` has no end, so nothing behind it can be read."""
+
+    def __init__(self, line: int, reason: str, *, is_last: bool = False) -> None:
+        super().__init__(reason)
+        self.line = line
+        self.is_last = is_last  # all of the text was read
+
+
+class Fault(NamedTuple):
+    """A quoted cell that text follows. ``rest`` is its line from the closing quote on."""
+
+    cell: str
+    rest: str
+
+    def __str__(self) -> str:
+        return f"text follows the closing quote of {self.cell[:40]!r}; write quotes in text twice"
+
+
+@dataclass(frozen=True, slots=True)
+class Records:
+    """Consecutive records. Empty lines are none."""
+
+    cells: list[Any]  # of one record after another
+    widths: IntArray
+    first_lines: IntArray
+    last_lines: IntArray
+    faults: dict[int, Fault]  # by the record's index
+    chars: int  # of their text
+
+    def rows(self) -> list[list[Any]]:
+        """The cells of each record."""
+        cells, ends = self.cells, np.cumsum(self.widths).tolist()
+        return [cells[start:end] for start, end in zip([0, *ends], ends, strict=False)]
+
+
+def read_records(
+    pieces: Iterable[str], delimiter: str, quote: str = '"', *, lenient: bool = False
+) -> Iterator[Records]:
+    """Yield the records of a text, whose ``pieces`` consist of whole lines.
+
+    Args:
+        lenient: blanks around a quoted cell and lines of blanks are left out, and an empty cell
+            without quotes is ``None``.
+
+    Raises:
+        BadRecord: a quote is never closed, or is the delimiter, too.
+    """
+    if delimiter == quote:
+        raise BadRecord(1, f"{quote!r} cannot be both the delimiter and the quote")
+    line, text, pieces = 1, "", iter(pieces)
+    # A record that goes on in the next piece is read again, each time with twice as much text.
+    while len(text) <= RECORD_CHARS_MAX and (more := _at_least(pieces, len(text) + 1)):
+        records, line, text = _split(text + more, line, delimiter, quote, lenient)
+        yield records
+    if text:
+        is_last = len(text) <= RECORD_CHARS_MAX
+        raise BadRecord(line, "a quote that begins here is never closed", is_last=is_last)
+
+
+def _at_least(pieces: Iterator[str], chars: int) -> str:
+    found: list[str] = []
+    while chars > 0 and (piece := next(pieces, "")):
+        found.append(piece)
+        chars -= len(piece)
+    return "".join(found)
+
+
+def _split(
+    text: str, line: int, delimiter: str, quote: str, lenient: bool
+) -> tuple[Records, int, str]:
+    """Return the whole records of a text that begins on ``line``, the next line, and the rest."""
+    parts = _quoted_cell(text, delimiter, quote, lenient).split(text) if quote in text else [text]
+    bare, quoted, rests = quote.join(parts[::3]), parts[1::3], parts[2::3]
+    if "\r" in bare:
+        bare = bare.replace("\r\n", "\n").replace("\r", "\n")
+    bare += "" if bare.endswith("\n") else "\n"
+    encoding, kind = ("ascii", "u1") if bare.isascii() else ("utf-32-le", "<u4")
+    codes = np.frombuffer(bare.encode(encoding, "surrogatepass"), kind)
+    stops = np.flatnonzero((codes == ord(delimiter)) | (codes == ord("\n")))  # one for each cell
+    sizes = np.diff(stops, prepend=-1) - 1
+    last_cells = np.flatnonzero(codes[stops] == ord("\n"))
+    widths = np.diff(last_cells, prepend=-1)
+    cells: list[Any] = bare.replace("\n", delimiter).split(delimiter)
+    cells.pop()
+    kept = widths > 1
+    alone = [cells[place] for place in last_cells[~kept].tolist()]
+    kept[~kept] = list(map(bool, map(str.strip, alone) if lenient else alone))
+    for place in np.flatnonzero(sizes == 0).tolist() if lenient else ():
+        cells[place] = None
+    heights, faults = np.ones(len(widths), np.int64), {}
+    if quoted:
+        places = np.flatnonzero((sizes == 1) & (codes[stops - 1] == ord(quote)))
+        owners, inside = np.repeat(np.arange(len(widths)), widths)[places], "".join(quoted)
+        if quote in inside:
+            quoted = list(map(str.replace, quoted, repeat(2 * quote), repeat(quote)))
+        for end, sign in (("\n", 1), ("\r", 1), ("\r\n", -1)):
+            if end in inside:
+                counts = np.fromiter(map(str.count, quoted, repeat(end)), np.int64)
+                np.add.at(heights, owners, sign * counts)
+        if len(quoted) == len(cells):
+            cells = quoted
+        else:
+            for place, cell in zip(places.tolist(), quoted, strict=True):
+                cells[place] = cell
+        for at in compress(range(len(rests)), rests) if any(rests) else ():
+            faults[owners.item(at)] = Fault(quoted[at], rests[at])
+    ends = line + np.cumsum(heights)
+    following_line, rest = ends.item(-1), ""
+    if rests and rests[-1] == "":  # the last quote is not closed
+        kept[-1], following_line = False, following_line - heights.item(-1)
+        rest = "".join(StringIO(text, newline="").readlines()[following_line - line :])
+    if not kept.all():
+        cells = list(compress(cells, np.repeat(kept, widths).tolist()))
+        indices = np.cumsum(kept) - 1
+        faults = {indices.item(at): fault for at, fault in faults.items() if kept[at]}
+    lines = (ends - heights)[kept], ends[kept] - 1
+    records = Records(cells, widths[kept], *lines, faults, len(text) - len(rest))
+    return records, following_line, rest
+
+
+def _quoted_cell(text: str, delimiter: str, quote: str, lenient: bool) -> re.Pattern[str]:
+    """The pattern of a quoted cell, with its content and its rest as groups.
+
+    The rest is None if the cell ends properly, and empty if the text ends within its quotes.
+    """
+    mark, end = re.escape(quote), rf"{re.escape(delimiter)}\r\n"
+    opening = f"{mark}(?<![^{end}]{mark})"  # a pattern that begins with a character is found faster
+    if lenient and delimiter != " " and f" {quote}" in text:
+        opening = f"(?<![^{end}]) *{mark}"
+    closing = rf"{mark}[^\S{end}]*" if lenient else mark
+    content = f"[^{mark}]*+(?:{mark}{mark}[^{mark}]*+)*+"
+    return re.compile(rf"{opening}({content})(?:{closing}(?![^{end}])|([^\r\n]*))")

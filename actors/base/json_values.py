@@ -1,0 +1,110 @@
+"""Values of the engine or the driver as plain JSON, for programs that know nothing of Neo4j.
+
+Dates and other values that JSON lacks become text, and vectors lists. Files and the shell have
+points as maps. Neo4j's Query API has them as text, and leaves out the names of time zones
+(https://neo4j.com/docs/query-api/current/plain-json/).
+"""
+
+from __future__ import annotations
+
+import math
+from base64 import b64encode
+from collections.abc import Callable, Mapping
+from typing import Any, Final
+
+from neo4j import graph as driver
+from neo4j.spatial import CartesianPoint, Point, WGS84Point
+from neo4j.time import Date, DateTime, Duration, Time
+
+from rayft.graph.cypher.literals import scalar_text
+from rayft.graph.cypher.runtime.value_arithmetic import float_text
+from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
+from rayft.graph.values.element_ids import node_element_id
+from rayft.graph.values.number_vectors import is_driver_vector
+from rayft.graph.values.temporal.values import temporal_text
+
+__all__ = ["end_ids", "json_value", "path_steps", "query_api_value", "well_known_text"]
+
+
+def json_value(value: Any, query_api: bool = False) -> Any:
+    """Convert a value to the types that ``json.dumps`` takes."""
+    if type(value) in _UNCHANGED:
+        return value
+    form = _FORMS.get(type(value)) or next(f for t, f in _FORMS.items() if isinstance(value, t))
+    return form(value, query_api)
+
+
+def query_api_value(value: Any) -> Any:
+    """Convert a value to the plain JSON of the Query API."""
+    return value if type(value) in _UNCHANGED else _FORMS.get(type(value), json_value)(value, True)
+
+
+def _list(value: Any, query_api: bool) -> list[Any]:
+    return [each if type(each) in _UNCHANGED else json_value(each, query_api) for each in value]
+
+
+def _map(value: Any, query_api: bool) -> dict[str, Any]:
+    return {k: v if type(v) in _UNCHANGED else json_value(v, query_api) for k, v in value.items()}
+
+
+def _node(node: Any, query_api: bool) -> dict[str, Any]:
+    labels = list(node.labels) if query_api else sorted(node.labels)
+    return {"elementId": node.element_id, "labels": labels, "properties": _map(node, query_api)}
+
+
+def _relationship(found: Any, query_api: bool) -> dict[str, Any]:
+    start, end = end_ids(found)
+    ends, kind = {"startNodeElementId": start, "endNodeElementId": end}, {"type": found.type}
+    middle = ends | kind if query_api else kind | ends
+    return {"elementId": found.element_id, **middle, "properties": _map(found, query_api)}
+
+
+def _temporal(value: Any, query_api: bool) -> str:
+    return temporal_text(value).partition("[")[0] if query_api else temporal_text(value)
+
+
+def _point(point: Point, query_api: bool) -> Any:
+    if query_api:
+        return well_known_text(point)
+    return {**dict(zip("xyz", map(float, point), strict=False)), "srid": point.srid}
+
+
+_UNCHANGED: Final = frozenset((type(None), bool, int, str))
+# A type that is not here has the form of the first of which it is a subclass.
+_FORMS: Final[dict[type, Callable[[Any, bool], Any]]] = {
+    **dict.fromkeys((Relationship, driver.Relationship), _relationship),
+    **dict.fromkeys((Node, driver.Node), _node),
+    **dict.fromkeys((Path, driver.Path), lambda path, api: _list(path_steps(path), api)),
+    **dict.fromkeys((Date, DateTime, Duration, Time), _temporal),
+    **dict.fromkeys((Point, CartesianPoint, WGS84Point), _point),
+    **dict.fromkeys((bytes, bytearray), lambda value, _: b64encode(value).decode()),
+    **dict.fromkeys((dict, Mapping), _map),
+    list: _list,
+    float: lambda value, _: value if math.isfinite(value) else scalar_text(value),
+    NumberVector: lambda value, _: value.to_native(),
+    UUID: lambda value, _: str(value),
+    object: lambda value, api: (
+        _list(value.to_native(), api) if is_driver_vector(value) else str(value)
+    ),
+}
+
+
+def end_ids(found: Relationship | driver.Relationship) -> list[str | None]:
+    """The element ids of a relationship's nodes."""
+    if isinstance(found, Relationship):
+        return [node_element_id(found.database, end) for end in (found.start, found.end)]
+    return [None if node is None else node.element_id for node in found.nodes]
+
+
+def path_steps(path: Path | driver.Path) -> list[Any]:
+    """The nodes and relationships of a path, alternating."""
+    steps: list[Any] = [path.nodes[0]]
+    for pair in zip(path.relationships, path.nodes[1:], strict=True):
+        steps += pair
+    return steps
+
+
+def well_known_text(point: Point) -> str:
+    """Format a point in the extended well-known text of PostGIS."""
+    numbers = " ".join(float_text(float(number)) for number in point)
+    return f"SRID={point.srid};POINT {'Z ' if len(point) == 3 else ''}({numbers})"

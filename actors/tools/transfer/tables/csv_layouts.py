@@ -1,0 +1,86 @@
+"""Guesses the delimiter and the header of a CSV file from its first lines."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Final
+
+from rayft.actors.base.csv_reader import BadRecord, read_records
+from rayft.graph.cypher.procedures.csv_layout import DELIMITERS
+
+__all__ = ["Layout", "find_layout"]
+
+Cells = list[str | None]
+
+_SAMPLE: Final = 50
+_SEPARATOR: Final = re.compile(r'"?sep=(.)"?')
+_GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b")
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """The delimiter and the header of a CSV file."""
+
+    delimiter: str
+    header: Sequence[str | None] = ()
+    header_line: int = 0
+    notes: Sequence[str] = field(default=())
+
+    @property
+    def has_graph_header(self) -> bool:
+        """Whether the header is one for ``neo4j-admin``, whose files are read as they are."""
+        return _names_graph(self.header)
+
+
+def find_layout(lines: Iterable[str], delimiter: str = "") -> Layout:
+    """Guess a CSV file's delimiter and header from its first lines.
+
+    What stands above the header, such as a title, has fewer cells than the records below.
+    """
+    sample = list(islice(lines, 4 * _SAMPLE))
+    declared = _SEPARATOR.fullmatch(sample[0].strip()) if sample else None
+    if declared:  # a line for Excel
+        delimiter, sample[0] = declared[1], "\n"
+    if not delimiter:
+        delimiter = max(DELIMITERS, key=lambda one: _regularity(sample, one))
+    found = _sampled(sample, delimiter)
+    if not found:
+        return Layout(delimiter)
+    usual = Counter(len(cells) for _, cells in found).most_common(1)[0][0]
+    for line, cells in found:
+        filled = sum(cell is not None for cell in cells)
+        has_index = usual == len(cells) == 2 and cells[0] is None  # pandas gives it no name
+        if filled >= max(usual - 1, 1 if usual == 1 else 2) or has_index or _names_graph(cells):
+            notes = []
+            if line != found[0][0]:
+                notes.append(f"the header is in line {line}; what stands above it was left out")
+            return Layout(delimiter, cells, line, notes)
+    return Layout(delimiter, found[0][1], found[0][0])
+
+
+def _names_graph(cells: Sequence[str | None]) -> bool:
+    return any(_GRAPH_COLUMN.search(cell or "") for cell in cells)
+
+
+def _sampled(sample: Sequence[str], delimiter: str) -> list[tuple[int, Cells]]:
+    found: list[tuple[int, Cells]] = []
+    try:
+        for records in read_records(["".join(sample)], delimiter, lenient=True):
+            for at, cells in enumerate(records.rows()):
+                if at not in records.faults and cells.count(None) < len(cells):
+                    found.append((records.first_lines.item(at), cells))
+    except BadRecord:
+        pass  # said when it is read; the sample may also end within quotes
+    return found[:_SAMPLE]
+
+
+def _regularity(sample: Sequence[str], delimiter: str) -> tuple[int, int]:
+    """How many sample records share the commonest width above one, and that width."""
+    widths = Counter(len(cells) for _, cells in _sampled(sample, delimiter))
+    widths.pop(1, None)
+    width, count = max(widths.items(), key=lambda item: (item[1], item[0]), default=(0, 0))
+    return count, width
