@@ -14,6 +14,8 @@ __all__ = [
     "INDEX_PROPERTIES_MAX",
     "LIST_LENGTH_MAX",
     "NAME_BYTES_MAX",
+    "NESTED_LEVELS_MAX",
+    "NESTED_MEMBERS_MAX",
     "OPERATION_ROWS_MAX",
     "PLAN_DEPTH_MAX",
     "PLAN_STEPS_MAX",
@@ -37,6 +39,10 @@ NAME_BYTES_MAX = 65_535
 # A string, byte array or list, encoded. Larger values belong in a file store.
 VALUE_BYTES_MAX = 64 * 1024 * 1024
 LIST_LENGTH_MAX = 8 * 1024 * 1024
+# Maps and lists within one another in a property value. Each server walks such a value by recursion
+# and in one piece. Results and change events wrap it in further levels, which drivers must read.
+NESTED_LEVELS_MAX = 32
+NESTED_MEMBERS_MAX = 256 * 1024
 
 # Of the change log, uncompressed: every server has it in memory, and writes it with each snapshot.
 CHANGE_LOG_BYTES_MAX = 512 * 1024 * 1024

@@ -105,7 +105,7 @@ _TRANSPARENT = frozenset(
     }
 )
 _NAMED_KEY = (s.Property, s.SetProperty, s.RemoveProperty)
-_ANY_KEY = (s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicProperty)
+_ANY_KEY = (s.AddToMap, s.Index, s.SetProperties, s.SetDynamicProperty, s.RemoveDynamicProperty)
 
 
 @dataclass(slots=True)

@@ -331,7 +331,7 @@ class Transaction:
             self._pending and len(self._pending.steps) > _PENDING_STEPS_MAX
         ):
             root = self.root
-            self._overlay = Overlay(root, self._allocator)
+            self._overlay = Overlay(root, self._allocator, self._limits.nested_properties)
         return self._overlay
 
     def _keep_changes(self) -> Counters | None:
@@ -479,7 +479,8 @@ class Transaction:
         command = prepared.schema_command
         execution = self._execution(prepared, parameters)
         given = evaluated_options(command, execution.context)
-        step = schema_write_set(command, stored_root(self.root), parameters, given)
+        root, nested = stored_root(self.root), self._limits.nested_properties
+        step = schema_write_set(command, root, parameters, given, allows_nested=nested)
         execution.budget.admit(growth_bytes(stored_root(self.root), step))
         counters = self.root.apply(step) if not step.empty else Counters()
         self._add(step, counters)

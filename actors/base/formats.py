@@ -64,6 +64,7 @@ __all__ = [
     "IDENTITIES",
     "MEMORY_REPORTS",
     "MERGE_CONFLICTS",
+    "NESTED_PROPERTIES",
     "NEWEST",
     "OLDEST",
     "PROJECTIONS",
@@ -145,6 +146,8 @@ REPAIR = 5
 IDENTITIES = 5
 # From here on a leader describes the conflicts of a merge in full, and can let one side win.
 MERGE_CONFLICTS = 5
+# From here on property values may be maps and nested lists, and indexes may be on parts of them.
+NESTED_PROPERTIES = 5
 # From here on a backup has a manifest, and users and branches can be saved and restored.
 BACKUP_MANIFESTS = 5
 # From here on the log and snapshots may say how far a standby is behind.

@@ -106,6 +106,12 @@ query_options = flags(
         help="CREATE DATABASE is refused when the cluster has this many databases.",
     ),
     click.option(
+        "--nested_properties",
+        is_flag=True,
+        help="Store maps and nested lists as property values, as Memgraph does, in each database "
+        "that does not set the option nestedProperties itself. Give all hosts the same choice.",
+    ),
+    click.option(
         "--read_staleness_limit_sec",
         metavar="SECONDS",
         default=str(int(limits.READ_STALENESS_SECONDS_MAX)),
@@ -153,6 +159,7 @@ def read_query_options(
     isolation_level: str,
     edition: str,
     max_databases: str,
+    nested_properties: bool,
     read_staleness_limit_sec: str,
     allow_user_functions: bool,
     import_directory: str | None,
@@ -183,6 +190,7 @@ def read_query_options(
         edition=edition,
         databases_max=read_number("--max_databases", max_databases, DATABASES_MAX),
         readers=None if readers == "auto" else read_number("--readers", readers, READERS_MAX, 0),
+        nested_properties=nested_properties,
     )
 
 

@@ -89,7 +89,7 @@ class Describer:
         self._keys: dict[tuple[bool, str], list[tuple[str, ...]]] = {}
         indexes = [*views.parent.indexes(), *views.branch.indexes()]
         for index in sorted(indexes, key=lambda each: each.constraint is None):
-            if index.kind in (UNIQUE, RANGE) and index.properties:
+            if index.kind in (UNIQUE, RANGE) and index.properties and not index.has_paths:
                 place = index.entity == NODE, index.label
                 self._keys.setdefault(place, []).append(index.properties)
 

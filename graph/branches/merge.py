@@ -71,8 +71,9 @@ class Merge:
     winner: Winner | None
     check: Check
     dropped: WriteSet = field(default_factory=WriteSet)  # indexes and constraints
-    data: WriteSet = field(default_factory=WriteSet)
-    defined: WriteSet = field(default_factory=WriteSet)  # new indexes and constraints
+    data: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
+    # New indexes and constraints.
+    defined: WriteSet = field(default_factory=lambda: WriteSet(allows_nested=True))
     # Those of the merged graph, each with a side on which it holds.
     constraints: list[tuple[ConstraintInfo, Root]] = field(default_factory=list)
     conflicts: list[Conflict] = field(default_factory=list)
@@ -303,7 +304,7 @@ def _excludes(rule: Rule, new: Rule | None) -> bool:
     root = Root.empty()
     try:
         for each in (rule, new):
-            _define(write_set := WriteSet(), each)
+            _define(write_set := WriteSet(allows_nested=True), each)
             root.apply(write_set)
     except GraphError:
         return True

@@ -178,7 +178,7 @@ class _Resolution:
             self._labels.setdefault((True, label), []).append(target)
 
     def _write_set(self) -> WriteSet:
-        data, merged = WriteSet(), self._merged
+        data, merged = WriteSet(allows_nested=True), self._merged
         for (of_nodes, key), given in self._values.items():
             put = data.set_node_property if of_nodes else data.set_relationship_property
             put(np.array(list(given)), key, Vector.objects(list(given.values())))

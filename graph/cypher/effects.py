@@ -22,6 +22,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.functions.registry import find_function, is_known
+from rayft.graph.storage.base.nested_values import top_keys_of
 
 __all__ = [
     "ANY_KEY",
@@ -73,7 +74,7 @@ def _types(node: Any) -> Marks:
 
 
 def _index(node: Any) -> Marks:
-    keys = getattr(node, "keys", None) or (node.key,)
+    keys = top_keys_of(getattr(node, "keys", None) or (node.key,))
     # The label of an index over relationships is their type.
     return frozenset((("label", node.label), ("type", node.label), *(("key", key) for key in keys)))
 
@@ -134,6 +135,7 @@ _READS_NOTHING = (
     s.Variable,
 )
 _FUNCTIONS: dict[str, Marks] = {
+    "@changed": frozenset((ANY_KEY,)),
     "degree": frozenset((_ANY_TYPE,)),
     "indegree": frozenset((_ANY_TYPE,)),
     "outdegree": frozenset((_ANY_TYPE,)),

@@ -20,6 +20,7 @@ from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.operators.profile import Measured, Profile
 from rayft.graph.cypher.plan_text import plan_text
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
+from rayft.graph.storage.base.nested_values import dotted
 
 __all__ = ["describe", "outline", "shown"]
 
@@ -102,9 +103,9 @@ def _outlined(node: p.Plan) -> dict[str, Any]:
     if isinstance(node, (p.Expand, p.VariableExpand, p.ShortestPath)):
         names = _arrow(node)
     elif isinstance(node, (p.IndexRange, p.IndexSeek)):
-        names = f":{node.label}({', '.join(node.keys)})"
+        names = f":{node.label}({dotted(', '.join(node.keys))})"
     elif isinstance(node, (p.IndexArea, p.IndexIn, p.IndexSearch)):
-        names = f":{node.label}({node.key})"
+        names = f":{node.label}({dotted(node.key)})"
     elif isinstance(node, p.NodeLabelScan):
         names = f":{node.label}"
     elif isinstance(node, p.RelationshipScan):
@@ -281,16 +282,17 @@ def _index_tests(
             return [f"{node.key} within {second} of {first}"]
         return [f"{node.key} from {first} to {second}"]
     if isinstance(node, p.IndexSeek):
-        return [f"{k} = {shown(v)}" for k, v in zip(node.keys, node.values, strict=True)]
+        return [f"{dotted(k)} = {shown(v)}" for k, v in zip(node.keys, node.values, strict=True)]
     if isinstance(node, p.IndexIn):
-        return [f"{node.key} IN {shown(node.values)}"]
+        return [f"{dotted(node.key)} IN {shown(node.values)}"]
     if isinstance(node, p.IndexSearch):
         return [f"{node.key} {node.comparison} {shown(node.value)}"]
-    tests = _range_tests(node.keys, node.range)
+    keys = tuple(map(dotted, node.keys))
+    tests = _range_tests(keys, node.range)
     if node.branches:
-        branches = [" AND ".join(_range_tests(node.keys, branch)) for branch in node.branches]
+        branches = [" AND ".join(_range_tests(keys, branch)) for branch in node.branches]
         tests.append(" OR ".join(branches))
-    return tests or list(node.keys)
+    return tests or list(keys)
 
 
 def _range_tests(keys: tuple[str, ...], part: p.KeyRange) -> list[str]:

@@ -18,6 +18,7 @@ from neo4j.spatial import Point
 from rayft.graph.restricted.reads import RestrictedReads, pages
 from rayft.graph.restricted.texts import visible_texts
 from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box
 from rayft.graph.storage.index.ranges import RangeShape
@@ -95,7 +96,7 @@ class RestrictedIndexReads(RestrictedReads):
 
     def _entries(self, index: IndexInfo, ids: IntArray) -> BoolArray:
         """Which of the entities may be found by their values in an index."""
-        return self._visible.values(ids, index.properties, index.entity == NODE)
+        return self._visible.values(ids, index.top_keys, index.entity == NODE)
 
     def _kept(self, index: IndexInfo, ids: IntArray) -> IntArray:
         return ids[self._entries(index, ids)]
@@ -108,7 +109,7 @@ class RestrictedIndexReads(RestrictedReads):
         if len(found) > _FEW_IDS:
             kept: list[int] = self._kept(index, np.array(found, dtype=np.int64)).tolist()
             return kept
-        return [*filter(self._visible.value_test(index.properties, index.entity == NODE), found)]
+        return [*filter(self._visible.value_test(index.top_keys, index.entity == NODE), found)]
 
     def index_lookup(self, index: IndexInfo, values: Sequence[tuple[Any, ...]]) -> Pairs:
         return self._kept_pairs(index, self._root.index_lookup(index, values))
@@ -130,7 +131,7 @@ class RestrictedIndexReads(RestrictedReads):
         """Like ``Root.index_walk``, for generated code. Raises ``NeedsRootError`` if it is slow."""
         if self._sorts_hidden_as_null(index, shape, values):
             raise NeedsRootError
-        test = self._visible.value_test(index.properties, index.entity == NODE)
+        test = self._visible.value_test(index.top_keys, index.entity == NODE)
         skipped = 0
         for owner in self._root.index_walk(index, shape, values):
             if test(owner):
@@ -156,13 +157,13 @@ class RestrictedIndexReads(RestrictedReads):
         # Plans have no composite index with values that may be hidden (``ReadRules.lists``).
         if not shape.missing or index.properties[1:] or shape.bounds(values)[0]:
             return False
-        return self._visible.may_hide(index.properties[0], index.entity == NODE, index.label)
+        return self._visible.may_hide(index.top_keys[0], index.entity == NODE, index.label)
 
     def _missing(self, index: IndexInfo, sizes: Iterator[int]) -> Iterator[IntArray]:
         start: int | None = 0
         while start is not None:
             ids, start = self.scan_members(index, start, next(sizes))
-            yield ids[self.values_of(index, ids)[0].null_mask()]
+            yield ids[column_at(index.properties[0], self.values_of(index, ids)[0]).null_mask()]
 
     def index_search(
         self, index: IndexInfo, comparison: str, text: str, sizes: Iterator[int]
@@ -192,10 +193,10 @@ class RestrictedIndexReads(RestrictedReads):
             keys = [key for key, _ in self.keys_held(ids, of_nodes=of_nodes)]
             held = [(key, self._property(ids, key, of_nodes).to_list()) for key in keys]
             return [all_texts(held, len(ids))]
-        return [self._property(ids, key, of_nodes) for key in rule.properties]
+        return [self._property(ids, key, of_nodes) for key in rule.top_keys]
 
     def indexed_values(self, rule: Rule, owner: int) -> list[Any]:
-        values = zip(rule.properties, self._root.indexed_values(rule, owner), strict=True)
+        values = zip(rule.top_keys, self._root.indexed_values(rule, owner), strict=True)
         test_for, of_nodes = self._visible.value_test, rule.entity == NODE
         return [value if test_for((key,), of_nodes)(owner) else None for key, value in values]
 

@@ -52,10 +52,10 @@ class ReadRules:
         for name in filter(None, names):
             if name in self.nodes.denied if of_nodes else not self.relationships.allows((name,)):
                 return False
-            if any(self._always_hides(key, of_nodes, name) for key in rule.properties):
+            if any(self._always_hides(key, of_nodes, name) for key in rule.top_keys):
                 return False
         if isinstance(rule, IndexInfo) and rule.kind in (RANGE, UNIQUE) and rule.properties[1:]:
-            return not any(self.may_hide(key, of_nodes, rule.label) for key in rule.properties)
+            return not any(self.may_hide(key, of_nodes, rule.label) for key in rule.top_keys)
         return True
 
     def _always_hides(self, key: str, of_nodes: bool, name: str) -> bool:

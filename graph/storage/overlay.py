@@ -18,6 +18,7 @@ from typing import Any
 
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.base.nested_values import values_at
 from rayft.graph.storage.entity_changes import is_same
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.sort_keys import equality_key
@@ -78,11 +79,11 @@ class Overlay:
         "write_set",
     )
 
-    def __init__(self, root: Root, allocator: IdAllocator) -> None:
+    def __init__(self, root: Root, allocator: IdAllocator, allows_nested: bool = False) -> None:
         self._root = root
         self._allocator = allocator
         self.database = root.database
-        self.write_set = WriteSet([], [])
+        self.write_set = WriteSet([], [], allows_nested=allows_nested)
         self.counters = Counters()
         self._changed = False
         self._nodes, self._relationships = _Entities(), _Entities()
@@ -102,10 +103,16 @@ class Overlay:
     def take_changes(self) -> tuple[WriteSet, Counters]:
         """Return and reset the write set and counters since the last call. Reads still see them."""
         taken = self.write_set, self.counters
-        self.write_set, self.counters = WriteSet([], []), Counters()
+        self.write_set = WriteSet([], [], allows_nested=self.write_set.allows_nested)
+        self.counters = Counters()
         self._nodes.fresh.clear()
         self._relationships.fresh.clear()
         return taken
+
+    @property
+    def base(self) -> Root:
+        """The graph without the changes."""
+        return self._root
 
     @property
     def has_new_names(self) -> bool:
@@ -304,8 +311,10 @@ class Overlay:
             return [None]
         changed = entities.values[owner].get
         if owner in entities.created:
-            return [*map(changed, info.properties)]
-        return [*map(changed, info.properties, self._root.indexed_values(info, owner))]
+            values = [*map(changed, info.top_keys)]
+        else:
+            values = [*map(changed, info.top_keys, self._root.indexed_values(info, owner))]
+        return values_at(info.properties, values) if info.has_paths else values
 
     def _enter(self, indexes: Iterable[Index], owner: int) -> None:
         """Enter an entity's present values in the overlay's indexes, checking unique keys."""
@@ -383,7 +392,7 @@ class Overlay:
         entities, root = self._nodes if of_node else self._relationships, self._root
         _refuse_deleted(entities, owner)
         self._changed = True
-        values = checked_values(values)
+        values = checked_values(values, self.write_set.allows_nested)
         known = values.keys() <= root.key_names.ids.keys()
         if not known:
             self._key_names = self._key_names.with_names(values)

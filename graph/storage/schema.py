@@ -16,7 +16,8 @@ index         finds nodes by label, or relationships by type, and
 ``ttl``       as ``range``, for time to live alone (``ttl.py``); it may be on ``ANY_TYPE``
 ============  ===========================================================================
 
-Vector and full-text indexes (``SEARCHED``) may have several labels or types, and options.
+Vector and full-text indexes (``SEARCHED``) may have several labels or types, and options. A
+property of a ``range`` index may be a path into a map (``nested_values.py``).
 
 ==========  =============================================================================
 constraint  of all nodes with a label, or relationships of a type
@@ -33,11 +34,12 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from copy import copy
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar
 
 from rayft.graph.errors import SchemaError
 from rayft.graph.storage.base.forked_dict import forked
+from rayft.graph.storage.base.nested_values import dotted, top_keys_of
 
 if TYPE_CHECKING:
     from rayft.graph.storage.index.entries import Index
@@ -129,13 +131,17 @@ class ConstraintSpec:
 
 
 def _name(what: str, kind: str, entity: str, label: str, properties: tuple[str, ...]) -> str:
-    parts = (what, kind, "" if entity == NODE else entity, label, *properties)
+    parts = (what, kind, "" if entity == NODE else entity, label, *map(dotted, properties))
     return "_".join([part for part in parts if part])
 
 
 @dataclass(frozen=True, slots=True)
 class IndexInfo:
-    """An index that exists. ``constraint`` names the constraint that owns it, if one does."""
+    """An index that exists. ``constraint`` names the constraint that owns it, if one does.
+
+    ``top_keys`` has the key with which each of the ``properties`` begins. Writes and privileges go
+    by these.
+    """
 
     name: str
     kind: str
@@ -145,6 +151,14 @@ class IndexInfo:
     constraint: str | None = None
     more_labels: tuple[str, ...] = ()
     options: Options = ()
+    top_keys: tuple[str, ...] = field(init=False, compare=False, repr=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "top_keys", top_keys_of(self.properties))
+
+    @property
+    def has_paths(self) -> bool:
+        return self.top_keys is not self.properties
 
     @property
     def whole(self) -> bool:
@@ -169,6 +183,10 @@ class ConstraintInfo:
     type: str = ""
 
     @property
+    def top_keys(self) -> tuple[str, ...]:
+        return self.properties
+
+    @property
     def indexed(self) -> bool:
         return self.kind in (UNIQUE, KEY)
 
@@ -176,7 +194,7 @@ class ConstraintInfo:
 def shown(rule: IndexInfo | ConstraintInfo | IndexSpec | ConstraintSpec) -> str:
     """What an index or constraint is on, as people write it: ``:User(id, name)``."""
     more = () if isinstance(rule, (ConstraintInfo, ConstraintSpec)) else rule.more_labels
-    return f":{'|'.join((rule.label, *more))}({', '.join(rule.properties)})"
+    return f":{'|'.join((rule.label, *more))}({', '.join(map(dotted, rule.properties))})"
 
 
 T = TypeVar("T")
@@ -272,7 +290,7 @@ class Schema:
             self.shared += (index,)
         for name in info.labels:
             _append(self.by_label if info.entity == NODE else self.by_type, name, index)
-        for key in info.properties:
+        for key in dict.fromkeys(info.top_keys):
             if len(self._by_key.get((info.entity, key), ())) <= _FEW_RULES:
                 _append(self._by_key, (info.entity, key), index)
 
@@ -367,7 +385,7 @@ class Schema:
         if len(found) <= _FEW_RULES:
             return found
         indexes = self.indexes_on(entity, names_of(entity, ids))
-        return [index for index in indexes if key in index.info.properties or index.info.whole]
+        return [index for index in indexes if key in index.info.top_keys or index.info.whole]
 
     def replaced(self, index: Index) -> Schema:
         """Return a schema in which ``index`` replaces the index of the same name."""

@@ -23,7 +23,7 @@ import numpy as np
 import numpy.typing as npt
 from msgspec import Struct
 
-from rayft.graph.errors import CypherArgumentError, GraphError, LimitError
+from rayft.graph.errors import CypherArgumentError, GraphError, LimitError, SchemaError
 from rayft.graph.limits import (
     NAME_BYTES_MAX,
     OPERATION_ROWS_MAX,
@@ -31,7 +31,9 @@ from rayft.graph.limits import (
     WRITE_SET_OPERATIONS_MAX,
 )
 from rayft.graph.storage.base.distinct import distinct, without
-from rayft.graph.storage.base.keys import property_value
+from rayft.graph.storage.base.keys import NESTED_REMEDY, is_nested, property_value
+from rayft.graph.storage.base.nested_values import is_path
+from rayft.graph.storage.base.property_types import MAP
 from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
     EntityChange,
@@ -242,6 +244,8 @@ class WriteSet:
     triggers: tuple[TriggerChange, ...] = ()
     # The leader has applied it to the same graph, so its constraints are not checked again.
     is_checked: bool = field(default=False, compare=False)
+    # Whether the builder methods take nested values, and indexes on parts of them. Not in the log.
+    allows_nested: bool = field(default=False, compare=False)
 
     @property
     def empty(self) -> bool:
@@ -293,6 +297,13 @@ class WriteSet:
             elif isinstance(operation, (SetNodeProperty, SetRelationshipProperty)):
                 yield operation.values
 
+    def holds_nested(self) -> bool:
+        """Whether a step has a nested value, or creates an index or constraint for such values."""
+        columns = (column for column in self._columns() if column.kind is Kind.OBJECT)
+        return any(map(_is_for_nested, self.steps)) or any(
+            is_nested(value) for column in columns for value in column.data.tolist()
+        )
+
     def __iter__(self) -> Iterator[Operation]:
         return iter(self.operations)
 
@@ -318,7 +329,7 @@ class WriteSet:
             _check_name(label)
         if len(labels) > 1:
             labels = tuple(dict.fromkeys(labels))
-        self._add(NewNode(id, labels, checked_values(properties)))
+        self._add(NewNode(id, labels, checked_values(properties, self.allows_nested)))
         if merged:
             self.merged.append(self.steps[-1])
 
@@ -333,7 +344,8 @@ class WriteSet:
     ) -> None:
         """Add a new relationship. ``merged`` says that MERGE created it."""
         _check_name(type)
-        change = NewRelationship(id, type, source, target, checked_values(properties))
+        values = checked_values(properties, self.allows_nested)
+        change = NewRelationship(id, type, source, target, values)
         self._add(change)
         if merged:
             self.merged.append(change)
@@ -366,7 +378,7 @@ class WriteSet:
         rows = _ids(ids)
         for label in labels:
             _check_name(label)
-        columns = _checked(properties, len(rows))
+        columns = _checked(properties, len(rows), self.allows_nested)
         self._append(CreateNodes(rows, tuple(dict.fromkeys(labels)), columns), rows)
 
     def create_relationships(
@@ -384,19 +396,19 @@ class WriteSet:
                 f"({len(ends)})"
             )
         _check_name(type)
-        columns = _checked(properties, len(rows))
+        columns = _checked(properties, len(rows), self.allows_nested)
         self._append(CreateRelationships(rows, type, starts, ends, columns), rows)
 
     def set_node_property(
         self, ids: npt.ArrayLike, key: str, values: Vector, *, blind: bool = False
     ) -> None:
         rows = _ids(ids)
-        columns = _checked({key: values}, len(rows))
+        columns = _checked({key: values}, len(rows), self.allows_nested)
         self._append(SetNodeProperty(rows, key, columns[key], blind), rows)
 
     def set_relationship_property(self, ids: npt.ArrayLike, key: str, values: Vector) -> None:
         rows = _ids(ids)
-        columns = _checked({key: values}, len(rows))
+        columns = _checked({key: values}, len(rows), self.allows_nested)
         self._append(SetRelationshipProperty(rows, key, columns[key]), rows)
 
     def add_label(self, ids: npt.ArrayLike, label: str) -> None:
@@ -451,6 +463,12 @@ class WriteSet:
     def _append_schema(self, operation: SchemaOperation, names: tuple[str, ...]) -> None:
         for name in names:
             _check_name(name)
+        if not self.allows_nested and _is_for_nested(operation):
+            raise SchemaError(
+                "An index on a part of a property, and the type MAP, need a database that stores "
+                f"nested values: {NESTED_REMEDY}",
+                code="Neo.ClientError.Statement.SyntaxError",
+            )
         self.steps.append(operation)
 
     def note_merged(self) -> None:
@@ -506,6 +524,12 @@ def names_in(steps: list[Step]) -> tuple[list[str], list[str], list[str]]:
         elif isinstance(step, (LabelAdded, AddLabel)):
             labels.append(step.label)
     return labels, types, keys
+
+
+def _is_for_nested(step: Step) -> bool:
+    if isinstance(step, CreateConstraint):
+        return MAP in step.spec.type
+    return isinstance(step, CreateIndex) and any(map(is_path, step.spec.properties))
 
 
 def _too_many_steps() -> LimitError:
@@ -574,13 +598,13 @@ _AS_CHANGE: dict[type, Callable[[Any], EntityChange]] = {
 }
 
 
-def checked_values(properties: Mapping[str, Any]) -> dict[str, Any]:
+def checked_values(properties: Mapping[str, Any], nested: bool = False) -> dict[str, Any]:
     """Validate properties, and return them in stored form. Lists are copied."""
     checked = {}
     for key, value in properties.items():
         if not 0 < len(key) <= _SHORT_NAME:
             _check_name(key)
-        checked[key] = property_value(list(value) if type(value) is list else value)
+        checked[key] = property_value(list(value) if type(value) is list else value, nested)
     return checked
 
 
@@ -591,7 +615,7 @@ def _ids(ids: npt.ArrayLike) -> IntArray:
     return rows
 
 
-def _checked(properties: dict[str, Vector], rows: int) -> dict[str, Vector]:
+def _checked(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str, Vector]:
     """Validate property columns, and convert their values to the stored form."""
     found = properties
     for key, vector in properties.items():
@@ -605,7 +629,7 @@ def _checked(properties: dict[str, Vector], rows: int) -> dict[str, Vector]:
                 longest = max(map(len, filter(None, given)), default=0)
                 if longest <= VALUE_BYTES_MAX // 4:  # a character has at most four bytes
                     continue
-            kept = _kept(given)
+            kept = _kept(given, nested)
             if any(map(is_not, kept, given)):
                 found = {**found, key: Vector.objects(kept)}
         elif kind is Kind.NODE or kind is Kind.RELATIONSHIP:
@@ -613,11 +637,11 @@ def _checked(properties: dict[str, Vector], rows: int) -> dict[str, Vector]:
     return found
 
 
-def _kept(values: list[Any]) -> list[Any]:
-    """Convert values to the stored form. A list that rows share is converted once."""
-    if list not in set(map(type, values)):
+def _kept(values: list[Any], nested: bool) -> list[Any]:
+    """Convert values to the stored form. A list or map that rows share is converted once."""
+    if not nested and list not in set(map(type, values)):
         return list(map(property_value, values))
-    known = {key: property_value(value) for key, value in {id(v): v for v in values}.items()}
+    known = {key: property_value(v, nested) for key, v in {id(v): v for v in values}.items()}
     return [known[id(value)] for value in values]
 
 

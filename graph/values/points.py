@@ -1,11 +1,18 @@
-"""Which coordinates a point can have."""
+"""Which coordinates a point can have, and its fields by name."""
 
 from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from typing import Any
 
-__all__ = ["checked_coordinates"]
+from neo4j.spatial import Point, WGS84Point
+
+from rayft.graph.values.semantics import crs_name
+
+__all__ = ["checked_coordinates", "point_field"]
+
+_AXES = {"x": 0, "longitude": 0, "y": 1, "latitude": 1, "z": 2, "height": 2}
 
 
 def checked_coordinates(coordinates: Sequence[float], *, geographic: bool) -> list[float]:
@@ -21,3 +28,16 @@ def checked_coordinates(coordinates: Sequence[float], *, geographic: bool) -> li
     if geographic and not -180 <= found[0] <= 180:
         found[0] = (found[0] + 180) % 360 - 180
     return found
+
+
+def point_field(point: Point, key: str) -> Any:
+    """Evaluate ``point.key``; None if the point has no such field."""
+    key = key.lower()
+    axis = _AXES.get(key)
+    if axis is not None:
+        if key in ("longitude", "latitude", "height") and not isinstance(point, WGS84Point):
+            return None
+        return point[axis] if axis < len(point) else None
+    if key == "srid":
+        return getattr(point, "srid", None)
+    return crs_name(point) if key == "crs" else None

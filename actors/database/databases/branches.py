@@ -118,6 +118,7 @@ def _create(
         given.now_ms,
         language=parent.language,
         memory_bytes_max=parent.memory_bytes_max,
+        nested_properties=parent.nested_properties,
         parent=parent.number,
         parent_names=parent.names,
         owner=given.user,

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import ClassVar, Final, TypeAlias
 
-from msgspec import MsgspecError, Struct, json, structs
+from msgspec import UNSET, MsgspecError, Struct, UnsetType, json, structs
 
 from rayft.actors.database.databases.directory import (
     DEFAULT_ALIAS,
@@ -95,6 +95,7 @@ class CreateDatabase(_Change, frozen=True):
     guarded: bool = False  # it was not sent to ``system``, so ``Directory.inherited`` refuses it
     past_seconds: int = 0
     past_bytes_max: int = 0
+    nested_properties: bool | None = None
 
 
 class AlterDatabase(_Change, frozen=True):
@@ -107,6 +108,7 @@ class AlterDatabase(_Change, frozen=True):
     fallback: bool | None = None  # of the default database: see ``Directory.inherited``
     past_seconds: int | None = None
     past_bytes_max: int | None = None
+    nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option
 
 
 class ResetDatabase(_Change, frozen=True):
@@ -309,6 +311,7 @@ def _create(
         capture=change.capture,
         past_seconds=change.past_seconds,
         past_bytes_max=change.past_bytes_max,
+        nested_properties=change.nested_properties,
     )
     return DirectoryChange((record,), () if found is None else (found.number,))
 
@@ -329,6 +332,8 @@ def _alter(
     if change.fallback is not None and found.name != DEFAULT_DATABASE:
         raise refused(f"Only the database '{DEFAULT_DATABASE}' has the option fallback")
     values = {field: value for field in _ALTERED if (value := getattr(change, field)) is not None}
+    if change.nested_properties is not UNSET:
+        values["nested_properties"] = change.nested_properties
     altered = structs.replace(found, **values)
     if altered == found and change.fallback in (None, directory.inherited):
         return None

@@ -59,12 +59,14 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     capture: str = "OFF"  # the mode of change data capture (txLogEnrichment)
     past_seconds: int = 0  # for how long its past is kept (pastRetention)
     past_bytes_max: int = 0  # pastLimit; 0 for the default
-    # The other fields are those of a branch.
+    # The next five fields are those of a branch.
     parent: int | None = None  # the number of the database that it was forked from
     parent_names: tuple[str, ...] = ()  # which say whose home database the parent is
     owner: str = ""  # the ``User.identity`` of its creator
     expires_ms: int = 0  # since 1970; 0 for never
     key_scope: int = 0  # the earlier number under which its idempotency keys still count
+    # Of any database: its option nestedProperties; None leaves that to the servers' flag.
+    nested_properties: bool | None = None
 
     @property
     def is_branch(self) -> bool:

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
+from msgspec import UNSET, UnsetType
 from neo4j.time import Duration
 
 from rayft.bolt import status as codes
@@ -36,6 +37,7 @@ class Options:
     fallback: bool | None = None
     past_seconds: int | None = None
     past_bytes_max: int | None = None
+    nested_properties: bool | UnsetType | None = UNSET  # here, None removes the option
 
 
 def read_options(given: Iterable[tuple[str, Any]]) -> Options:
@@ -54,9 +56,9 @@ def read_options(given: Iterable[tuple[str, Any]]) -> Options:
                     value = _MEMORY_BYTES_MAX
                 options = replace(options, past_bytes_max=_bytes("pastLimit", value))
             case "fallback":
-                if not isinstance(value, bool | None):
-                    raise _wrong(f"The option fallback is true or false, not {value!r:.100}")
-                options = replace(options, fallback=bool(value))
+                options = replace(options, fallback=bool(_switch("fallback", value)))
+            case "nestedproperties":
+                options = replace(options, nested_properties=_switch("nestedProperties", value))
             case "storeformat":
                 pass  # there is one format
             case name if name.startswith(("seed", "existing")):
@@ -67,9 +69,15 @@ def read_options(given: Iterable[tuple[str, Any]]) -> Options:
             case _:
                 raise _wrong(
                     f"There is no option {key[:100]}. A database has the options txLogEnrichment, "
-                    "memoryLimit, pastRetention and pastLimit"
+                    "memoryLimit, pastRetention, pastLimit and nestedProperties"
                 )
     return options
+
+
+def _switch(option: str, value: Any) -> bool | None:
+    if not isinstance(value, bool | None):
+        raise _wrong(f"The option {option} is true or false, not {value!r:.100}")
+    return value
 
 
 def _capture(value: Any) -> str:

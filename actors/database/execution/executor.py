@@ -508,6 +508,7 @@ class Executor:
             before_rows=before_rows,
             caller=self._caller,
             restrictions=self.restrictions(transaction),
+            nested_properties=self.settings.allows_nested(transaction.database.record),
         )
 
     def restrictions(self, transaction: OpenTransaction) -> Restrictions | None:

@@ -6,9 +6,13 @@ One value that goes from the command line (``options.py``) to every server and g
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from rayft.actors.base import limits
 from rayft.actors.base.formats import appendable
+
+if TYPE_CHECKING:  # flags are read before the engine is loaded
+    from rayft.actors.database.databases.directory import DatabaseRecord
 
 __all__ = [
     "DEFAULT_QUERIES",
@@ -60,6 +64,13 @@ class QuerySettings:
     databases_max: int = limits.DATABASES_MAX
     # The reader actors of each server (``readers/``); None: as its cores and its load demand.
     readers: int | None = None
+    # Whether databases without the option nestedProperties store maps and nested lists.
+    nested_properties: bool = False
+
+    def allows_nested(self, record: DatabaseRecord) -> bool:
+        """Whether statements may store nested values in a database."""
+        chosen = record.nested_properties
+        return self.nested_properties if chosen is None else chosen
 
     def seconds(self, timeout_ms: int) -> float:
         """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""

@@ -362,6 +362,10 @@ class Dispatcher:
                 named = (directory.named(name or home) for name in request.names)
                 records = dict.fromkeys(filter(None, named))
             seen = [record for record in records if guard.may_see(request, record)]
+            if (settings := self._executor.settings).nested_properties:  # show what is in force
+                seen = [
+                    structs.replace(r, nested_properties=settings.allows_nested(r)) for r in seen
+                ]
             found = {
                 "records": encode_records(seen),
                 "home": home,

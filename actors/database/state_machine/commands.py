@@ -163,6 +163,10 @@ class CommandQueue:
             executor.reply(context, context.reply(Status.DONE, replica.applied_index, _UNCHANGED))
             return
         formats.require(formats.DATABASES, replica.format, "A change of databases")
+        if any(record.nested_properties for record in decided.stored):
+            formats.require(
+                formats.NESTED_PROPERTIES, replica.format, "The option nestedProperties"
+            )
         creates = any(replica.databases.get(record.number) is None for record in decided.stored)
         if self._writer.room.disk_refusal and creates and not decided.dropped:
             raise no_room(self._writer.room.disk_refusal)

@@ -47,6 +47,7 @@ def read_directory(run: Run) -> Directory:
             past_seconds=options.get("pastRetention", 0),
             past_bytes_max=options.get("pastLimit", 0),
             capture=options.get("txLogEnrichment", OFF),
+            nested_properties=bool(options.get("nestedProperties")),
         )
         records.append(record)
     return Directory(records, len(records), inherited)
@@ -64,6 +65,8 @@ def setting_statements(present: DatabaseRecord, wanted: DatabaseRecord) -> Itera
         if wants != has:
             change = f"SET OPTION {option} {wants:d}" if wants else f"REMOVE OPTION {option}"
             yield f"ALTER DATABASE $name {change}"
+    if wanted.nested_properties not in (None, present.nested_properties):
+        yield f"ALTER DATABASE $name SET OPTION nestedProperties {wanted.nested_properties}"
     if present.capture == OFF and wanted.capture in set(MODES) - {OFF}:  # a consumer may need it
         yield f"ALTER DATABASE $name SET OPTION txLogEnrichment '{wanted.capture}'"
     if wanted.read_only != present.read_only:

@@ -119,6 +119,7 @@ def open(
     memory_limit_mib: int | None = None,
     query_memory_limit_mib: int | None = None,
     query_timeout: float | None = None,
+    nested_properties: bool | None = None,
 ) -> Database:
     """Open a database inside this process, and return a handle to it.
 
@@ -137,6 +138,8 @@ def open(
             writes that add data are refused. By default nearly all of the machine or container.
         query_memory_limit_mib: the memory that one query may hold; by default 1,024 MiB.
         query_timeout: the seconds for which a transaction may run; by default 600.
+        nested_properties: whether properties may be maps and nested lists, in each database that
+            does not set the option ``nestedProperties`` itself. By default they may not.
 
     Raises:
         ConfigurationError: an argument is wrong, or differs from that of the open database.
@@ -151,6 +154,8 @@ def open(
             raise _wrong("import_directory", f"{files} is not a directory", "name one that exists")
     if allow_user_functions is not None:
         settings["user_functions"] = bool(allow_user_functions)
+    if nested_properties is not None:
+        settings["nested_properties"] = bool(nested_properties)
     if memory_limit_mib is not None:
         settings["server_bytes_max"] = int(_amount("memory_limit_mib", memory_limit_mib) * 2**20)
     if query_memory_limit_mib is not None:

@@ -408,11 +408,14 @@ class _Analysis(SubqueryAnalysis):
 
     def _set_item(self, item: syntax.SetItem) -> None:
         if isinstance(item, (SetProperty, SetDynamicProperty)):
-            kind = self._kind_of_entity(item.subject)
-            self._expect(kind, _ENTITY, item.subject.position)
+            self._expect(self.kind_of(item.subject, self.scope), _ENTITY, item.subject.position)
             if isinstance(item, SetDynamicProperty):
                 self._key(item.key)
             self.kind_of(item.value, self.scope)
+        elif isinstance(item, syntax.AddToMap):
+            self._expect(self.kind_of(item.subject, self.scope), _ENTITY, item.subject.position)
+            if not is_one_of(self.kind_of(item.value, self.scope), _MAP):
+                self.fail("InvalidArgumentType", syntax.AddToMap.MISUSE, item.value.position)
         elif isinstance(item, SetProperties):
             self._expect(self._variable_kind(item.variable, item.position), _ENTITY, item.position)
             kind = self.kind_of(item.value, self.scope)
@@ -452,7 +455,7 @@ class _Analysis(SubqueryAnalysis):
             self._expect(kind, _DELETABLE, expression.position)
 
     def _kind_of_entity(self, expression: syntax.Expression) -> str:
-        """The kind of what is changed or deleted, which no property holds."""
+        """The kind of what is deleted, which no property holds."""
         kind = self.kind_of(expression, self.scope)
         return STORED if self.is_stored(expression, self.scope) else kind
 

@@ -57,7 +57,7 @@ _NOT_ADDED: Final = frozenset({"boolean", "map", "node", "relationship", "path",
 _WITH_TEXT: Final = frozenset({"boolean", "point"})
 # The kind of a property, in error messages, and what no property can hold.
 STORED: Final = "value of a property"
-_NOT_STORED: Final = frozenset({"map", "node", "path", "relationship"})
+_NOT_STORED: Final = frozenset({"node", "path", "relationship"})
 # What else some operators cannot take.
 _INSTANT: Final = frozenset({"temporal"})
 _TIMES: Final = {

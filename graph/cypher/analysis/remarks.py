@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 from rayft.graph.notifications import Notification, Position
+from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo
 
@@ -92,7 +93,7 @@ def _described(info: IndexInfo) -> str:
 
 def hinted(kind: str, label: str, keys: tuple[str, ...]) -> str:
     """How an index is called in a remark on a hint."""
-    return f"{kind} index on :{label}({', '.join(keys)})"
+    return f"{kind} index on :{label}({dotted(', '.join(keys))})"
 
 
 def multiplies(plan: p.Plan) -> bool:

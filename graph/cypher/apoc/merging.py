@@ -19,6 +19,7 @@ from rayft.graph.cypher.operators.merge import index_for, row_keys
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import NodeRef, RelationshipRef
@@ -95,8 +96,8 @@ class _Kind:
 
 def _refuse_unequal(properties: Map, what: str) -> None:
     for key, value in properties.items():
-        if value is None or value != value:
-            shown = "null" if value is None else "NaN"
+        if value is None or value != value or has_null_inside(value):
+            shown = "NaN" if value != value else "null"
             raise CypherArgumentError(
                 f"Cannot merge {what} because of a {shown} value for its property '{key}'.",
                 code=_SEMANTIC,

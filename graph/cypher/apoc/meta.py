@@ -12,6 +12,7 @@ from rayft.graph.cypher.apoc.support.values import properties_from
 from rayft.graph.cypher.procedures.graph_schema import Group, Survey, survey
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.cypher.procedures.schema_procedures import java_type, joined_labels
+from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.schema import EXISTS, KEY, LABEL, LOOKUP, NODE, UNIQUE
 from rayft.graph.values import Node, Relationship
 
@@ -329,5 +330,5 @@ for _what, _entity, _argument in (
 def relationship_indexes(call: Call, config: Config) -> Iterator[Any]:
     for info in call.root.indexes():
         if info.entity != NODE and info.kind not in (LABEL, LOOKUP):
-            name = f":{info.label}({','.join(info.properties)})"
-            yield name, info.kind.upper(), list(info.properties), "ONLINE", info.label
+            name = f":{info.label}({dotted(','.join(info.properties))})"
+            yield name, info.kind.upper(), [*map(dotted, info.properties)], "ONLINE", info.label

@@ -504,7 +504,7 @@ def _renamed(call: Call, total: int, *names: str) -> tuple[Any, ...]:
     infos = [
         info
         for info in call.root.indexes()
-        if info.label in names or set(names) & set(info.properties)
+        if info.label in names or set(names) & set(info.top_keys)
     ]
     batches = 1 if total else 0
     batch = {"total": batches, "committed": batches, "failed": 0, "errors": {}}

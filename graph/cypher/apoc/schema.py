@@ -15,6 +15,7 @@ from rayft.graph.cypher.procedures.schema_commands import schema_write_set
 from rayft.graph.cypher.syntax import SchemaCommand
 from rayft.graph.errors import SchemaError
 from rayft.graph.rights import Right
+from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.schema import (
     KEY,
     LABEL,
@@ -48,7 +49,7 @@ def indexes(call: Call, config: Any) -> Iterator[Any]:
         if info.entity != NODE or info.kind in (LABEL, LOOKUP):
             continue
         size, distinct = call.root.index_size(info), call.root.index_distinct(info)
-        properties = list(info.properties)
+        properties = [*map(dotted, info.properties)]
         yield (
             f":{info.label}({','.join(properties)})",
             info.label,
@@ -136,5 +137,5 @@ def _places(wanted: Wanted) -> dict[tuple[str, tuple[str, ...]], None]:
 
 
 def _row(place: tuple[str, tuple[str, ...]], unique: bool, action: str) -> tuple[Any, ...]:
-    label, keys = place
-    return label, keys[0] if len(keys) == 1 else None, list(keys), unique, action
+    label, keys = place[0], [*map(dotted, place[1])]
+    return label, keys[0] if len(keys) == 1 else None, keys, unique, action

@@ -59,7 +59,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
         return None
     columns = [vector.to_list() for vector in rows.columns.values()]
     parameters = {**context.parameters, _ROWS: zip(range(rows.length), *columns, strict=True)}
-    overlay = Overlay(writer.root, writer.allocator)
+    overlay = Overlay(writer.root, writer.allocator, execution.budget.nested_properties)
     with execution.budget.nested() as limits:
         steps_max = program.row_steps_max * rows.length
         run = Run(overlay, limits, steps_max, context.without_cache)

@@ -21,6 +21,7 @@ from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.create import one_type
 from rayft.graph.cypher.operators.statement_writer import map_of
 from rayft.graph.cypher.syntax import Expression
+from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
@@ -140,7 +141,10 @@ def _merge(g: Generator, plan: p.Merge, enclosing: Enclosing) -> Iterator[Row]:
 
 def _refuse_unequal(properties: Mapping[str, Any]) -> None:
     for value in properties.values():
-        if value is None or (type(value) is float and value != value):
+        kind = type(value)
+        if value is None or (kind is float and value != value):
+            raise FallbackError
+        if (kind is dict or kind is list) and has_null_inside(value):
             raise FallbackError
 
 

@@ -11,7 +11,7 @@ from contextlib import suppress
 from typing import Any
 
 import numpy as np
-from neo4j.spatial import Point, WGS84Point
+from neo4j.spatial import Point
 
 from rayft.graph.cypher.runtime.evaluation import (
     REQUEST_COLUMN,
@@ -26,6 +26,7 @@ from rayft.graph.cypher.runtime.evaluation import (
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.cells.value_codes import Coded
 from rayft.graph.values import Node, Relationship, semantics
+from rayft.graph.values.points import point_field
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
 from rayft.graph.values.temporal import values
 from rayft.graph.values.temporal.vector import TemporalVector
@@ -272,24 +273,12 @@ def property_of(value: Any, key: str, context: Context) -> Any:
 
 
 def _point_component(point: Point, key: str) -> Any:
-    found = _point_field(point, key.lower())
+    found = point_field(point, key)
     if found is None:
         raise CypherArgumentError(
             f"Field: {key} is not available on a {semantics.crs_name(point)} point"
         )
     return found
-
-
-def _point_field(point: Point, key: str) -> Any:
-    axis = {"x": 0, "longitude": 0, "y": 1, "latitude": 1, "z": 2, "height": 2}.get(key)
-    geographic = isinstance(point, WGS84Point)
-    if axis is not None:
-        if key in ("longitude", "latitude", "height") and not geographic:
-            return None
-        return point[axis] if axis < len(point) else None
-    if key == "srid":
-        return getattr(point, "srid", None)
-    return semantics.crs_name(point) if key == "crs" else None
 
 
 class HasLabelsNode(Compiled):

@@ -17,6 +17,7 @@ from rayft.graph.cypher.functions import (
     entities,
     hidden,
     lists,
+    nested_updates,
     numeric,
     scalar,
     similarity,
@@ -89,7 +90,7 @@ def _families(libraries: bool) -> tuple[Family | Namespace, ...]:
 @cache
 def _functions(libraries: bool = True) -> dict[str, Function]:
     found: dict[str, Function] = {}
-    for family in (*_families(libraries), hidden.FAMILY):
+    for family in (*_families(libraries), hidden.FAMILY, nested_updates.FAMILY):
         for name, function in family.functions.items():
             assert name not in found, f"{name} is defined by two families"
             found[name] = function

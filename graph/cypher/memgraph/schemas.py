@@ -14,6 +14,7 @@ from rayft.graph.cypher.procedures.schema_commands import schema_write_set
 from rayft.graph.cypher.procedures.schema_procedures import joined_labels
 from rayft.graph.cypher.syntax import SchemaCommand
 from rayft.graph.rights import Right
+from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.schema import EXISTS, LABEL, NODE, RANGE, UNIQUE
 
 __all__ = ["SCHEMAS"]
@@ -165,8 +166,9 @@ class _Rule(NamedTuple):
 
     def row(self, action: str) -> tuple[Any, ...]:
         unique = self.kind == UNIQUE
-        key = f"[{', '.join(self.keys)}]" if unique else "".join(self.keys)
-        return action, key, list(self.keys), self.label, unique
+        keys = [*map(dotted, self.keys)]
+        key = f"[{', '.join(keys)}]" if unique else "".join(keys)
+        return action, key, keys, self.label, unique
 
 
 def _of(wanted: Mapping[str, Any] | None) -> Iterator[tuple[str, tuple[str, ...]]]:

@@ -144,7 +144,7 @@ class CreateOperator(Operator):
         self.blueprint = blueprint
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
-        step = WriteSet()
+        step = writer_of(execution).new_step()
         chunks = consume(self.input, execution)
         for number, chunk in enumerate(chunks):
             execution.budget.check()

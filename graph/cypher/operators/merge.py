@@ -33,9 +33,9 @@ from rayft.graph.cypher.operators.update import UpdateItems
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, POINT, SEARCHED, TEXT
-from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import PathRef, boxed
 from rayft.graph.values.semantics import group_key
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
@@ -73,13 +73,18 @@ class MergeActions:
 def _refuse_unequal(columns: dict[str, Vector], what: str) -> None:
     """Refuse null and NaN: nothing equals them, so MERGE would create one more each time."""
     for key, vector in columns.items():
-        value = "null" if vector.null_mask().any() else "NaN" if _has_nan(vector) else ""
+        value = "null" if _has_null(vector) else "NaN" if _has_nan(vector) else ""
         if value:
             raise CypherArgumentError(
                 f"Cannot merge {what} because of a {value} value for its property '{key}'."
                 " Filter out such rows first, or leave the property out of the pattern.",
                 code=SEMANTIC_ERROR,
             )
+
+
+def _has_null(vector: Vector) -> bool:
+    is_inside = vector.kind is Kind.OBJECT and has_null_inside(vector.data.tolist())
+    return is_inside or bool(vector.null_mask().any())
 
 
 def _has_nan(vector: Vector) -> bool:
@@ -127,7 +132,7 @@ def _completed(
         places[row] = place
     new_ids: list[int] = []
     if creating:
-        step = WriteSet()
+        step = writer_of(execution).new_step()
         part = chunk.take(np.array(creating, dtype=np.int64), len(creating))
         made = blueprint.build(part, execution, step)
         step.note_merged()
@@ -308,7 +313,7 @@ def index_for(
     """(label, keys) of an index that the pattern's properties cover, the longest one."""
     best: tuple[str, tuple[str, ...]] | None = None
     for info in [info for label in labels for info in root.indexes_on(NODE, label)]:
-        if not info.properties:
+        if not info.properties or info.has_paths:
             continue
         if info.kind in (TEXT, POINT, *SEARCHED):  # they do not know all values
             continue
@@ -448,7 +453,7 @@ class MergeOperator(Operator):
             for match in matches:
                 self.actions.on_match.run(execution, match)
             return matches
-        step = WriteSet()
+        step = writer_of(execution).new_step()
         made = self.blueprint.build(row, execution, step)
         step.note_merged()
         writer_of(execution).apply(step)

@@ -144,7 +144,7 @@ class Changes:
         if not self._pending:
             return
         pending, self._pending, self._rows = self._pending, {}, 0
-        step = WriteSet()
+        step = self._writer.new_step()
         # Nodes are there before relationships between them.
         for key in sorted(pending, key=lambda key: key[0] == "relationship"):
             _operation(step, key, list(zip(*pending[key], strict=True)))

@@ -119,6 +119,10 @@ class StatementWriter:
         """Whether an operator may divide its write set into several steps."""
         return self._last is None and self.shared is None
 
+    def new_step(self) -> WriteSet:
+        """Make an empty write set that takes the values which this database may store."""
+        return WriteSet(allows_nested=self._budget.nested_properties)
+
     def apply(self, step: WriteSet, counters: Counters | None = None) -> None:
         """Apply one step to the root. Raises what ``Root.apply`` raises, with nothing changed.
 

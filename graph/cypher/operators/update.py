@@ -98,11 +98,11 @@ class UpdateItems:
 
     def _apply(self, execution: Execution, chunk: Chunk) -> None:
         writer = writer_of(execution)
-        pending = WriteSet()
+        pending = writer.new_step()
         for step in self.steps:
             if not pending.empty and step.looks:
                 writer.apply(pending)
-                pending = WriteSet()
+                pending = writer.new_step()
             subject = step.subject.evaluate(chunk, execution.context)
             for kind, rows, ids in _subjects(subject):
                 part = chunk if rows is None else chunk.take(rows, len(rows))

@@ -17,6 +17,7 @@ from typing import Final, NoReturn
 
 from rayft.graph.cypher.parser.did_you_mean import remedy
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, NAMES, RESERVED, Tokens, syntax_error
+from rayft.graph.storage.base.nested_values import joined_path
 
 __all__ = ["CONSTANTS", "DEPTH_MAX", "NUMBER_NAMES", "Brackets", "Cursor"]
 
@@ -158,6 +159,13 @@ class Cursor:
             self.fail(what)
         self.at = at + 1
         return self.record_variable(self.values[at])
+
+    def property_path(self) -> str:
+        """Read a property key of an index, or the path ``key.key`` to a part of a property."""
+        keys = [self.any_name("a property key")]
+        while self.accept("."):
+            keys.append(self.any_name("a property key"))
+        return joined_path(keys)
 
     def any_name(self, what: str) -> str:
         """Step over a name where every word is allowed: label, type, property key, alias."""

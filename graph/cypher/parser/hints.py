@@ -52,8 +52,8 @@ def _index(parser: Cursor, position: int) -> IndexHint:
     parser.accept_word("SEEK")
     variable, label = _subject(parser)
     parser.expect("(")
-    keys = [parser.any_name("a property key")]
+    keys = [parser.property_path()]
     while parser.accept(","):
-        keys.append(parser.any_name("a property key"))
+        keys.append(parser.property_path())
     parser.expect(")")
     return IndexHint(variable, label, tuple(keys), kind.lower(), position=position)

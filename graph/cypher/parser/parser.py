@@ -41,6 +41,7 @@ from rayft.graph.cypher.parser.sequences import as_clauses, before_next, chosen,
 from rayft.graph.cypher.parser.show import read_show_clause
 from rayft.graph.cypher.parser.vector_writes import read_vector_write
 from rayft.graph.cypher.syntax import (
+    AddToMap,
     Binary,
     CallProcedure,
     CallSubquery,
@@ -548,6 +549,8 @@ class Parser(ExpressionParser):
                 variable = self.name("a variable")
                 return SetLabels(variable, *self.label_list("SET"), position=position)
         target = self._property_target("SET", at)
+        if self.accept("+="):
+            return AddToMap(target, self.expression(), position=position)
         self.expect("=")
         value = self.expression()
         if isinstance(target, Index):

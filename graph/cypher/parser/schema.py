@@ -295,9 +295,9 @@ def _place_of_memgraph(parser: Parser) -> tuple[str, tuple[str, ...]]:
     label = parser.any_name("a label")
     properties: list[str] = []
     if parser.accept("("):
-        properties.append(parser.any_name("a property key"))
+        properties.append(parser.property_path())
         while parser.accept(","):
-            properties.append(parser.any_name("a property key"))
+            properties.append(parser.property_path())
         _check_unique(parser, properties)
         if not parser.accept(")"):
             parser.fail("','", "')'")
@@ -593,7 +593,7 @@ def _property_of(parser: Parser, variable: str) -> str:
     if parser.name("a property of the variable") != variable:
         parser.error(f"Expected a property of '{variable}'", at=at)
     parser.expect(".")
-    return parser.any_name("a property key")
+    return parser.property_path()
 
 
 def _check_unique(parser: Parser, keys: list[str], what: str = "index") -> None:

@@ -42,6 +42,7 @@ from rayft.graph.cypher.syntax import (
     Property,
     Variable,
 )
+from rayft.graph.storage.base.nested_values import is_path, joined_path
 from rayft.graph.values.vector import Kind
 
 __all__ = ["IN_ROWS", "AccessPath", "bounds", "equalities", "index_paths", "property_of"]
@@ -123,10 +124,12 @@ class _Wanted:
 
 
 def property_of(variable: str, expression: Expression) -> str | None:
-    """The key, if the expression is a property of the variable."""
-    if isinstance(expression, Property) and expression.subject == Variable(variable):
-        return expression.key
-    return None
+    """The key or path, if the expression is a property of the variable or a part of one."""
+    keys: list[str] = []
+    while isinstance(expression, Property) and not is_path(expression.key):
+        keys.insert(0, expression.key)
+        expression = expression.subject
+    return joined_path(keys) if keys and expression == Variable(variable) else None
 
 
 def index_paths(

@@ -39,6 +39,7 @@ from rayft.graph.cypher.syntax import (
     MatchesLabels,
     Variable,
 )
+from rayft.graph.storage.base.nested_values import is_path
 from rayft.graph.values.vector import Kind
 
 __all__ = ["best_relationship_start", "best_start", "either_end"]
@@ -154,7 +155,8 @@ def _dynamic(
     test = predicate.test
     if not isinstance(test, DynamicLabels) or not free_variables(test.names) <= bound:
         return
-    equal = {key: value for key, (value, _) in equalities(variable, predicates, bound)}
+    found = equalities(variable, predicates, bound)
+    equal = {key: value for key, (value, _) in found if not is_path(key)}
 
     def make(plan: Plan, rows: float) -> Plan:
         values = tuple(equal.items())

@@ -12,7 +12,9 @@ from rayft.graph.cypher.planner.context import (
     free_variables,
     rewrite,
 )
+from rayft.graph.cypher.planner.nested_updates import with_nested_updates
 from rayft.graph.cypher.syntax import (
+    AddToMap,
     Create,
     Delete,
     Direction,
@@ -156,6 +158,8 @@ def _update_item(item: SetItem) -> p.UpdateItem:
     if isinstance(item, SetProperties):
         action = "merge" if item.merge else "replace"
         return p.UpdateItem(action, Variable(item.variable), value=item.value)
+    if isinstance(item, AddToMap):
+        return p.UpdateItem("merge", item.subject, value=item.value)
     assert isinstance(item, SetLabels)
     variable = Variable(item.variable)
     return p.UpdateItem("add_labels", variable, labels=item.labels, names=item.dynamic)
@@ -185,7 +189,7 @@ def _update(
     context: PlannerContext, plan: p.Plan, items: list[p.UpdateItem], scope: Scope
 ) -> p.Plan:
     lifted: list[p.UpdateItem] = []
-    for item in items:
+    for item in with_nested_updates(items, scope):
         plan, value = _lift(context, plan, item.value, scope)
         plan, names = context.lift_all(plan, item.names, scope)
         lifted.append(replace(item, value=value, names=tuple(names)))
@@ -211,8 +215,8 @@ def plan_merge(
     ends = [name for r in created.relationships for name in (r.source, r.target)]
     plan = _as_nodes(plan, scope_in, ends)
     match, _ = context.plan_pattern(context, p.Argument(), (pattern,), None, scope_in)
-    on_create = tuple(_update_item(item) for item in clause.on_create)
-    on_match = tuple(_update_item(item) for item in clause.on_match)
+    on_create = with_nested_updates(map(_update_item, clause.on_create), created.scope)
+    on_match = with_nested_updates(map(_update_item, clause.on_match), created.scope)
     names = {node.variable for node in pattern.nodes}
     fast = _fast_way(created, scope_in, on_create, on_match)
     if fast and not _named_apart(created, on_create + on_match, scope_in):

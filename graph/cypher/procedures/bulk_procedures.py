@@ -38,7 +38,8 @@ _UPDATES: Final = (SetNodeProperty, AddLabel, SetRelationshipProperty, DeleteRel
 
 def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     given = _decoded(CREATE_ROWS, arguments[0], _CREATIONS)
-    step = WriteSet()  # made by its own methods, because they check names and values
+    # Made anew, because its methods check names and values.
+    step = WriteSet(allows_nested=call.budget.nested_properties)
     first = _add_nodes(call, given, step)
     _add_relationships(call, given, step)
     yield _applied(call, step, first)
@@ -46,7 +47,7 @@ def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     given = _decoded(MERGE_ROWS, arguments[0], _CREATIONS + _UPDATES)
-    step = WriteSet()
+    step = WriteSet(allows_nested=call.budget.nested_properties)
     first = _add_nodes(call, given, step)
     first_relationship = _add_relationships(call, given, step)
     for op in given:

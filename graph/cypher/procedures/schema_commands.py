@@ -57,9 +57,11 @@ def schema_write_set(
     root: GraphReads,
     parameters: Mapping[str, Any] | None = None,
     options: Any = None,
+    *,
+    allows_nested: bool = False,
 ) -> WriteSet:
     """The write set of a command; empty if IF [NOT] EXISTS says that nothing is to be done."""
-    write_set = WriteSet()
+    write_set = WriteSet(allows_nested=allows_nested)
     if isinstance(options, list):
         command, options = _called(command, options)
     if isinstance(command.name, Parameter):

@@ -10,6 +10,7 @@ from rayft.graph.cypher.apoc.support.type_names import apoc_type
 from rayft.graph.cypher.procedures.graph_schema import Group, Survey, survey
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.errors import GraphError, SchemaError
+from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
 from rayft.graph.values import Node, Relationship
@@ -29,6 +30,7 @@ _JAVA = {
     "INTEGER": "Long",
     "LOCAL DATETIME": "LocalDateTime",
     "LOCAL TIME": "LocalTime",
+    "MAP": "Map",
     "POINT": "Point",
     "STRING": "String",
     "UUID": "UUID",
@@ -117,7 +119,7 @@ def _visualization(call: Call, arguments: Row) -> list[Chunk]:
 def _shown_label(root: GraphReads, label: str) -> dict[str, Any]:
     rules = [info for info in root.constraints() if (info.entity, info.label) == (NODE, label)]
     indexes = [
-        ",".join(info.properties)
+        dotted(",".join(info.properties))
         for info in root.indexes()
         if (info.entity, info.label, info.constraint) == (NODE, label, None) and info.properties
     ]

@@ -28,6 +28,7 @@ from rayft.graph.cypher.procedures.show_functions import (
 from rayft.graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_info
 from rayft.graph.cypher.syntax import server_tables
 from rayft.graph.rights import Right
+from rayft.graph.storage.base.nested_values import dotted, path_keys
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import (
@@ -336,7 +337,7 @@ def _index_row(numbered: tuple[int, Index]) -> Row:
         kind,
         info.entity.upper(),
         list(info.labels) if info.label else None,
-        list(info.properties) or None,
+        [*map(dotted, info.properties)] or None,
         provider,
         info.constraint,
         None,
@@ -382,7 +383,8 @@ def _pattern(info: IndexInfo | ConstraintInfo) -> tuple[str, list[str]]:
     labels = info.labels if isinstance(info, IndexInfo) else (info.label,)
     label = "|".join(map(quoted_name, labels))
     pattern = f"(n:{label})" if info.entity == NODE else f"()-[r:{label}]-()"
-    return pattern, [f"{variable}.{quoted_name(name)}" for name in info.properties]
+    paths = [map(quoted_name, path_keys(name)) for name in info.properties]
+    return pattern, [".".join((variable, *path)) for path in paths]
 
 
 def _index_info(root: GraphReads) -> Iterator[Row]:
@@ -398,7 +400,7 @@ def _index_info(root: GraphReads) -> Iterator[Row]:
             count = root.label_count if info.entity == NODE else root.type_count
             yield prefix, info.label, None, count(info.label)
         elif info.properties:
-            names = [None] if info.whole else list(info.properties)
+            names = [None] if info.whole else [*map(dotted, info.properties)]
             kind = f"{prefix}+property"
             if info.kind in (TEXT, POINT, *SEARCHED):
                 kind = "point" if info.kind == POINT else f"{prefix}_{info.kind}"

@@ -15,6 +15,7 @@ from typing import Any
 from rayft.graph.cypher.procedures.graph_schema import Group, survey
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import EXISTS, KEY, NODE, UNIQUE
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -141,6 +142,7 @@ _MEMGRAPH = {
     "INTEGER": "Integer",
     "LOCAL DATETIME": "LocalDateTime",
     "LOCAL TIME": "LocalTime",
+    "MAP": "Map",
     "POINT": "Point",
     "STRING": "String",
     "ZONED DATETIME": "ZonedDateTime",
@@ -186,7 +188,11 @@ def schema_info(call: Call, arguments: Row) -> Iterable[Chunk]:
         for (name, source, target), group in sorted(found.connections.items())
     ]
     indexes = [
-        {"labels": [i.label], "properties": list(i.properties), "count": root.index_size(i)}
+        {
+            "labels": [i.label],
+            "properties": [*map(dotted, i.properties)],
+            "count": root.index_size(i),
+        }
         for i in root.indexes()
         if i.entity == NODE and i.properties and i.constraint is None
     ]

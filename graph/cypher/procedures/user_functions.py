@@ -23,7 +23,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
-from rayft.graph.values import UUID, Node, NumberVector, Relationship
+from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
 from rayft.graph.values.references import NodeRef, RelationshipRef, materialise, tighten
 from rayft.graph.values.vector import Chunk
 
@@ -54,6 +54,7 @@ _PLAIN = (
     NumberVector,
     UUID,
 )
+_CONTAINERS = frozenset([list, dict, Node, Relationship, Path])
 _INTEGERS = range(-(1 << 63), 1 << 63)
 
 # (deadline check, arguments) -> value
@@ -78,7 +79,7 @@ def user_function(
 
     def run(context: Context, *arguments: Any) -> Any:
         context.budget.require(right, called)
-        values = tuple(materialise(argument, context.root) for argument in arguments)
+        values = tuple(_copied(materialise(argument, context.root)) for argument in arguments)
         return cypher_value(name, call(context.deadline_check, values))
 
     return Function(
@@ -106,7 +107,7 @@ def user_procedure(
     """A procedure whose rows are taken as they come; inputs and outputs as in ``Procedure``."""
 
     def compute(given: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-        values = tuple(materialise(argument, given.root) for argument in arguments)
+        values = tuple(_copied(materialise(argument, given.root)) for argument in arguments)
         rows: list[list[Any]] = []
         for row in call(given.root, given.budget, values):
             rows.append([cypher_value(name, value) for value in row])
@@ -124,6 +125,20 @@ def user_procedure(
         description=description,
         right=right,
     )
+
+
+def _copied(value: Any) -> Any:
+    """Copy a value's lists and maps for a user's code, which must not reach the stored ones."""
+    kind = type(value)
+    if kind is list:
+        return list(value) if _CONTAINERS.isdisjoint(map(type, value)) else [*map(_copied, value)]
+    if kind is dict:
+        return {key: _copied(member) for key, member in value.items()}
+    if kind is Node or kind is Relationship:
+        return replace(value, properties=_copied(value.properties))
+    if kind is Path:
+        return Path(tuple(map(_copied, value.nodes)), tuple(map(_copied, value.relationships)))
+    return value
 
 
 def _chunk(outputs: tuple[tuple[str, str], ...], rows: list[list[Any]]) -> Chunk:

@@ -21,11 +21,12 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.effects import has_state, is_random
 from rayft.graph.cypher.planner.context import Statistics, free_variables
+from rayft.graph.cypher.planner.indexes import property_of
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
 from rayft.graph.cypher.rules.top import stacked, subject_of, value_below
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
 from rayft.graph.cypher.rules.walk import with_children
-from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Property, Variable
+from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
 
 __all__ = ["index_order"]
 
@@ -250,7 +251,7 @@ def _is_sound(trace: _Trace) -> bool:
 
 
 def _key(value: Expression | None, variable: str) -> str | None:
-    return value.key if isinstance(value, Property) and subject_of(value) == variable else None
+    return None if value is None else property_of(variable, value)
 
 
 def _known(trace: _Trace) -> frozenset[str]:

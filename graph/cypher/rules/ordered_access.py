@@ -27,6 +27,7 @@ from rayft.graph.cypher.planner.context import (
 )
 from rayft.graph.cypher.planner.indexes import bounds, equalities
 from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull, Property, Variable
+from rayft.graph.storage.base.nested_values import path_keys
 
 __all__ = ["Wanted", "ordered_access"]
 
@@ -114,7 +115,10 @@ class _Tests:
         return _Tests(self.variable, [*own, *self.predicates], self.known | free_variables(given))
 
     def of(self, key: str) -> Expression:
-        return Property(Variable(self.variable), key)
+        found: Expression = Variable(self.variable)
+        for part in path_keys(key):
+            found = Property(found, part)
+        return found
 
     @property
     def steady(self) -> list[Expression]:

@@ -28,6 +28,7 @@ from rayft.graph.cypher.syntax import (
     Property,
     Variable,
 )
+from rayft.graph.storage.base.nested_values import top_keys_of
 
 __all__ = ["batchable"]
 
@@ -106,7 +107,7 @@ def _apart(write: p.Plan, reads: list[p.Plan]) -> bool:
 def _keys_read(reads: list[p.Plan], keys: set[str]) -> bool:
     """Whether ``reads`` may look at one of ``keys``."""
     for node in reads:
-        if isinstance(node, p.IndexSeek) and set(node.keys) & keys:
+        if isinstance(node, p.IndexSeek) and set(top_keys_of(node.keys)) & keys:
             return True
         for expression in _expressions(node):
             for part in _parts(expression):

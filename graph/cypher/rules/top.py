@@ -73,10 +73,10 @@ def stacked(steps: Sequence[Any], plan: p.Plan) -> p.Plan:
 
 
 def subject_of(value: Expression | None) -> str | None:
-    """The variable, if the value is a property of one."""
-    if isinstance(value, Property) and isinstance(value.subject, Variable):
-        return value.subject.name
-    return None
+    """The variable, if the value is a property of one, or a part of such a property."""
+    if not isinstance(value, Property):
+        return None
+    return value.subject.name if isinstance(value.subject, Variable) else subject_of(value.subject)
 
 
 def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
@@ -91,14 +91,15 @@ def value_below(plan: p.Plan, value: Expression | None) -> Expression | None:
         return None
     if not isinstance(plan, (p.Project, p.Extend, p.Aggregation)):
         return value
+    if isinstance(value, Property):
+        return _member(value_below(plan, value.subject), value.key)
     items = dict(plan.keys if isinstance(plan, p.Aggregation) else plan.items)
-    source = items.get(name, Variable(name) if isinstance(plan, p.Extend) else None)
-    return _member(source, value.key) if isinstance(value, Property) else source
+    return items.get(name, Variable(name) if isinstance(plan, p.Extend) else None)
 
 
 def _member(whole: Expression | None, key: str) -> Expression | None:
     """``whole.key`` without making a map, as for ``RETURN n {.at} AS n ORDER BY n.at``."""
-    if isinstance(whole, Variable):
+    if whole is not None and (isinstance(whole, Variable) or subject_of(whole)):
         return Property(whole, key)
     if not isinstance(whole, (MapLiteral, MapProjection)) or key == "*":
         return None

@@ -105,6 +105,8 @@ class QueryLimits(Struct, eq=False):
     caller: Callable[[Any], Caller] | None = None
     # What the user may see and change of the graph (``graph/restricted``); None: everything.
     restrictions: Restrictions | None = None
+    # Whether it may store maps and nested lists as property values.
+    nested_properties: bool = False
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""
@@ -137,6 +139,7 @@ class Budget:
         "holdings",
         "lent_bytes",
         "loan",
+        "nested_properties",
         "progress",
         "used_bytes",
     )
@@ -152,6 +155,7 @@ class Budget:
         self._max = limits.memory_bytes_max
         self._memory = limits.memory
         self._owner = limits.owner
+        self.nested_properties = limits.nested_properties
         self.loan: Loan | None = None
         self.used_bytes = self._reported = self._written = self._checks = 0
         self.holdings = 0  # how often something was charged
@@ -234,6 +238,7 @@ class Budget:
                 authorize=self.require,
                 memory=memory,
                 caller=lambda _: self.caller,
+                nested_properties=self.nested_properties,
             )
         finally:
             self.used_bytes -= memory.held_bytes

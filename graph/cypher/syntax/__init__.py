@@ -7,6 +7,7 @@ stand (grouping keys rely on that). ``Query`` is the root of data queries, ``Sch
 """
 
 from rayft.graph.cypher.syntax.clauses import (
+    AddToMap,
     CallProcedure,
     Clause,
     Create,
@@ -98,6 +99,7 @@ from rayft.graph.cypher.syntax.types import TypeName, ValueType
 
 __all__ = [
     "EVERY",
+    "AddToMap",
     "AnyLabel",
     "Arithmetic",
     "Binary",

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import ClassVar
 
 from rayft.graph.cypher.syntax.expressions import Expression
 from rayft.graph.cypher.syntax.hints import IndexHint
@@ -127,6 +128,17 @@ class SetProperties:
 
 
 @dataclass(frozen=True, slots=True)
+class AddToMap:
+    """``subject += map``, where the subject is a property or a part of one."""
+
+    MISUSE: ClassVar[str] = "+= takes a Map; to add anything else, write SET n.key = n.key + value"
+
+    subject: Expression
+    value: Expression
+    position: int = field(default=-1, compare=False, repr=False, kw_only=True)
+
+
+@dataclass(frozen=True, slots=True)
 class SetLabels:
     """``variable:A:$(names)``; ``dynamic``: expressions, each a label or a list of them."""
 
@@ -136,7 +148,7 @@ class SetLabels:
     position: int = field(default=-1, compare=False, repr=False, kw_only=True)
 
 
-SetItem = SetProperty | SetDynamicProperty | SetProperties | SetLabels
+SetItem = SetProperty | SetDynamicProperty | SetProperties | AddToMap | SetLabels
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,18 +21,32 @@ from neo4j.spatial import Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
-from rayft.graph.limits import LIST_LENGTH_MAX, VALUE_BYTES_MAX
+from rayft.graph.limits import (
+    LIST_LENGTH_MAX,
+    NESTED_LEVELS_MAX,
+    NESTED_MEMBERS_MAX,
+    VALUE_BYTES_MAX,
+)
 from rayft.graph.storage.base.property_types import type_of
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.temporal.values import epoch_nanos, offset_seconds, time_key, zone_name
 from rayft.graph.values.temporal.wide_dates import refuse_wide
 
-__all__ = ["INT64_MAX", "INT64_MIN", "Key", "key_of", "property_value"]
+__all__ = [
+    "INT64_MAX",
+    "INT64_MIN",
+    "NESTED_REMEDY",
+    "Key",
+    "is_nested",
+    "key_of",
+    "property_value",
+]
 
 Key = Hashable
 
 INT64_MIN = -(2**63)
 INT64_MAX = 2**63 - 1
+NESTED_REMEDY = "ALTER DATABASE name SET OPTION nestedProperties true"
 
 _TRUE: Key = ("boolean", True)
 _FALSE: Key = ("boolean", False)
@@ -77,23 +91,29 @@ def _structured_key(value: Any) -> Key | None:
         return ("uuid", value.int)
     if isinstance(value, Duration):
         return ("duration", value.months, value.days, value.seconds, value.nanoseconds)
+    if isinstance(value, dict):
+        members = {name: key_of(member) for name, member in value.items()}
+        return None if None in members.values() else ("map", frozenset(members.items()))
     raise CypherTypeError(f"a value of type {type(value).__name__} cannot be compared as a key")
 
 
 _NUMBERS = frozenset([int, float])
 _FLOATS = frozenset([float])
+_NEVER_IN_ARRAYS = frozenset([dict, list, tuple, type(None)])
 _ZONED_OR_LOCAL = frozenset([DateTime, Time])
 _SCALARS = (Date, DateTime, Time, Duration, Point, NumberVector, UUID, bytes, bytearray)
 
 
-def property_value(value: Any) -> Any:
+def property_value(value: Any, nested: bool = False) -> Any:
     """Validate a property value, and return it in the form in which it is stored.
 
     As in Neo4j, a list of Integers and Floats becomes a list of Floats. ``None`` means no property.
 
-    Raises ``CypherTypeError`` for maps, graph entities, and lists that hold lists, nulls or several
-    types, ``CypherArgumentError`` for an integer beyond 64 bits, ``LimitError`` for what is too
-    large.
+    With ``nested``, maps and lists of anything are stored as they are given, but in a copy.
+
+    Raises ``CypherTypeError`` for graph entities and, unless ``nested``, for maps and for lists
+    that hold lists, nulls or several types. Raises ``CypherArgumentError`` for an integer beyond 64
+    bits, and ``LimitError`` for what is too large.
     """
     kind = type(value)
     if kind is str:
@@ -113,11 +133,59 @@ def property_value(value: Any) -> Any:
             raise _too_large(f"a byte array of {len(value)} bytes")
     elif isinstance(value, _SCALARS):
         refuse_wide(value, "stored")
+    elif nested and is_nested(value):
+        return _NestedCopy().of(value, 0)
     elif isinstance(value, (list, tuple)):
         return _property_list(value)
+    elif isinstance(value, dict):
+        raise _needs_option("a value of type Map")
     else:
-        raise _not_storable(f"a value of type {_type_name(value)}")
+        raise _not_storable(f"a value of type {type(value).__name__}")
     return value
+
+
+def is_nested(value: Any) -> bool:
+    """Whether a value is a map, or a list that Neo4j would refuse or convert."""
+    if not isinstance(value, (list, tuple)) or isinstance(value, _SCALARS):
+        return isinstance(value, dict)
+    classes = set(map(type, value))
+    if len(classes) > 1 or not classes.isdisjoint(_NEVER_IN_ARRAYS):
+        return True
+    return not classes.isdisjoint(_ZONED_OR_LOCAL) and len(set(map(type_of, value))) > 1
+
+
+class _NestedCopy:
+    """Validates and copies one nested value. Maps get their keys in order, as their bytes have."""
+
+    __slots__ = ("members", "size_bytes")
+
+    def __init__(self) -> None:
+        self.members = self.size_bytes = 0
+
+    def of(self, value: Any, level: int) -> Any:
+        if isinstance(value, dict):
+            self._enter(len(value), level)
+            if not all(type(key) is str for key in value):
+                raise _not_storable("a map with a key that is no string")
+            return {self.of(key, level): self.of(value[key], level + 1) for key in sorted(value)}
+        if isinstance(value, (list, tuple)) and not isinstance(value, _SCALARS):
+            self._enter(len(value), level)
+            return [self.of(member, level + 1) for member in value]
+        if isinstance(value, str):
+            is_ascii = value.isascii()
+            self.size_bytes += len(value if is_ascii else value.encode("utf-8", "surrogatepass"))
+        elif isinstance(value, (bytes, bytearray, NumberVector)):
+            self.size_bytes += len(getattr(value, "data", value))
+        if self.size_bytes > VALUE_BYTES_MAX:
+            raise _too_large("a map or list with so much text")
+        return bytes(value) if type(value) is bytearray else property_value(value)
+
+    def _enter(self, members: int, level: int) -> None:
+        self.members += members
+        if level >= NESTED_LEVELS_MAX:
+            raise _beyond_limit(f"{NESTED_LEVELS_MAX} levels of maps and lists")
+        if self.members > NESTED_MEMBERS_MAX:
+            raise _beyond_limit(f"{NESTED_MEMBERS_MAX} members of maps and lists in all")
 
 
 def _property_list(values: Sequence[Any]) -> Sequence[Any]:
@@ -128,9 +196,9 @@ def _property_list(values: Sequence[Any]) -> Sequence[Any]:
         return values
     for element in values:
         if element is None:
-            raise _not_storable("a list that contains null")
+            raise _needs_option("a list that contains null")
         if isinstance(element, (list, tuple)) and not isinstance(element, _SCALARS):
-            raise _not_storable("a list within a list")
+            raise _needs_option("a list within a list")
         property_value(element)
     if classes == _NUMBERS:
         return list(map(float, values))
@@ -144,16 +212,24 @@ def _check_one_type(values: Sequence[Any], classes: set[type]) -> None:
         return
     types = {type_of(value) for value in values}
     if len(types) > 1:
-        raise _not_storable(f"a list with members of several types ({', '.join(sorted(types))})")
-
-
-def _type_name(value: Any) -> str:
-    return "Map" if isinstance(value, dict) else type(value).__name__
+        raise _needs_option(f"a list with members of several types ({', '.join(sorted(types))})")
 
 
 def _not_storable(what: str) -> CypherTypeError:
     return CypherTypeError(
         f"Property values can only be of primitive types or arrays thereof. Encountered: {what}."
+    )
+
+
+def _needs_option(what: str) -> CypherTypeError:
+    return _not_storable(f"{what}. A database stores such values after {NESTED_REMEDY}")
+
+
+def _beyond_limit(limit: str) -> LimitError:
+    return LimitError(
+        f"A nested property value may have at most {limit}. Divide it among several properties "
+        "or nodes.",
+        code="Neo.ClientError.General.LimitReached",
     )
 
 

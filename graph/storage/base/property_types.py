@@ -1,7 +1,7 @@
 """Types that a constraint can demand of a property, as text: ``INTEGER``, ``FLOAT | INTEGER``.
 
 The text stands in the log and in snapshots, so it has one form: alternatives in the order of the
-table below, joined by `` | ``; lists as ``LIST<STRING NOT NULL>``, since none stored holds a null.
+table below, joined by `` | ``; lists as ``LIST<STRING NOT NULL>``, as Neo4j writes them.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.temporal.values import temporal_text
 from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["first_of_other_type", "joined_types", "shown_value", "type_of"]
+__all__ = ["MAP", "first_of_other_type", "joined_types", "shown_value", "type_of"]
 
 _SCALARS = (
     "BOOLEAN",
@@ -34,7 +34,8 @@ _SCALARS = (
     "UUID",
 )
 _ANY_LIST = "LIST<ANY NOT NULL>"
-_TYPES = (*_SCALARS, _ANY_LIST, *[f"LIST<{name} NOT NULL>" for name in _SCALARS])
+MAP = "MAP"
+_TYPES = (*_SCALARS, _ANY_LIST, *[f"LIST<{name} NOT NULL>" for name in _SCALARS], MAP)
 _BY_CLASS: dict[type, str] = {
     bool: "BOOLEAN",
     str: "STRING",
@@ -45,6 +46,7 @@ _BY_CLASS: dict[type, str] = {
     bytes: "BYTEARRAY",
     NumberVector: "VECTOR",
     UUID: "UUID",
+    dict: MAP,
 }
 _BY_KIND = {
     Kind.BOOL: "BOOLEAN",
@@ -72,7 +74,7 @@ def joined_types(names: Iterable[str]) -> str:
 
 
 def type_of(value: Any) -> str:
-    """The type of a stored value; of a list with members of several types, the list of ANY."""
+    """The type of a stored value; of a list of lists or of several types, the list of ANY."""
     name = _BY_CLASS.get(type(value))
     if name is not None:
         return name
@@ -84,6 +86,8 @@ def type_of(value: Any) -> str:
         return "LOCAL TIME" if value.tzinfo is None else "ZONED TIME"
     if type(value) in (list, tuple):  # a duration is a tuple as well
         kinds = {type_of(member) for member in value}
+        if len(kinds) == 1 and type(value[0]) in (list, tuple, type(None)):
+            return _ANY_LIST
         return f"LIST<{kinds.pop()} NOT NULL>" if len(kinds) == 1 else _ANY_LIST
     return type(value).__name__.upper()
 
@@ -96,7 +100,9 @@ def shown_value(value: Any) -> str:
         return temporal_text(value)
     if type(value) in (list, tuple):
         return f"[{', '.join(map(shown_value, value))}]"
-    return repr(value)
+    if type(value) is dict:
+        return f"{{{', '.join([f'{key}: {shown_value(each)}' for key, each in value.items()])}}}"
+    return "null" if value is None else repr(value)
 
 
 def first_of_other_type(types: str, values: Vector) -> int | None:

@@ -23,6 +23,7 @@ tag     value              contents
 14      point              u16 SRID, u8 dimensions, f64 each
 15      vector             u8 type of its numbers, u32 length in bytes, the numbers
 16      UUID               16 bytes, as RFC 9562 has them
+17      map                u32 count; by ascending key, u32 length, UTF-8 and the value
 ======  =================  ===================================================================
 
 A zone is 0 (none), 1 and an i32 offset in seconds, or 2 (``zoneinfo``) or 3 (``pytz``) with u16
@@ -46,6 +47,7 @@ from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeError
+from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
@@ -88,7 +90,8 @@ _ZONE_NAME = struct.Struct("<BH")
     _POINT,
     _VECTOR,
     _UUID,
-) = range(17)
+    _MAP,
+) = range(18)
 
 _ZONE_NONE, _ZONE_FIXED, _ZONE_ZONEINFO, _ZONE_PYTZ, _ZONE_PYTZ_FIXED = range(5)
 _PYTZ_FIXED_TYPE = type(pytz.FixedOffset(1))
@@ -98,8 +101,6 @@ _POINT_CLASSES: dict[int, tuple[type[Point], int]] = {
     4326: (WGS84Point, 2),
     4979: (WGS84Point, 3),
 }
-# Lists are one level deep; a little more than that is damage.
-_DEPTH_MAX = 2
 # To make a date takes microseconds, and most that are written are of today.
 _date_of = lru_cache(maxsize=1024)(Date.from_ordinal)
 
@@ -162,7 +163,14 @@ def _write_list(out: bytearray, values: list[Any] | tuple[Any, ...]) -> None:
 
 
 def _write_structure(out: bytearray, value: Any) -> None:
-    if isinstance(value, DateTime):
+    if isinstance(value, dict):
+        out += _TAG_U32.pack(_MAP, len(value))
+        for key in sorted(value):
+            text = key.encode("utf-8", "surrogatepass")
+            out += _U32.pack(len(text))
+            out += text
+            write_value(out, value[key])
+    elif isinstance(value, DateTime):
         ticks = local_nanos(value) % NANOS_PER_DAY
         out += _TAG_DATE_TIME.pack(_DATE_TIME, value.to_ordinal(), ticks)
         _write_zone(out, value)
@@ -240,6 +248,8 @@ def read_value(data: bytes | memoryview, position: int, depth: int = 0) -> tuple
         return bytes(raw), position
     if tag in (_LIST, _INTS, _FLOATS):
         return _read_list(data, position, tag, depth)
+    if tag == _MAP:
+        return _read_map(data, position, depth)
     return _read_structure(data, position, tag)
 
 
@@ -260,7 +270,7 @@ def _read_list(
 ) -> tuple[list[Any], int]:
     (count,) = _U32.unpack_from(data, position)
     position += 4
-    if depth >= _DEPTH_MAX or count * (1 if tag == _LIST else 8) > len(data) - position:
+    if depth >= NESTED_LEVELS_MAX or count * (1 if tag == _LIST else 8) > len(data) - position:
         raise CorruptionError(f"a list of {count} elements goes beyond the end of its block")
     if tag == _LIST:
         values = []
@@ -270,6 +280,20 @@ def _read_list(
         return values, position
     form = f"<{count}{'q' if tag == _INTS else 'd'}"
     return list(struct.unpack_from(form, data, position)), position + 8 * count
+
+
+def _read_map(data: bytes | memoryview, position: int, depth: int) -> tuple[dict[str, Any], int]:
+    (count,) = _U32.unpack_from(data, position)
+    position += 4
+    if depth >= NESTED_LEVELS_MAX or count > len(data) - position:
+        raise CorruptionError(f"a map of {count} members goes beyond the end of its block")
+    members = {}
+    for _ in range(count):
+        raw, position = _take(data, position)
+        members[str(raw, "utf-8", "surrogatepass")], position = read_value(
+            data, position, depth + 1
+        )
+    return members, position
 
 
 def _read_structure(data: bytes | memoryview, position: int, tag: int) -> tuple[Any, int]:

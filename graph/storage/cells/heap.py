@@ -28,6 +28,7 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.storage.base.layers import SLICE_KEYS, Layers
+from rayft.graph.storage.base.nested_values import nested_bytes
 from rayft.graph.storage.cells.hashes import HashRun, StoredCodes
 from rayft.graph.storage.cells.stored_values import Page, StoredValues
 from rayft.graph.values.vector import BoolArray, IntArray
@@ -249,6 +250,8 @@ class Heap:
 def value_bytes(value: Any) -> int:
     if type(value) is str:
         return _ENTRY_BYTES + len(value)
+    if size := nested_bytes(value):
+        return _ENTRY_BYTES + size
     if type(value) is list and value:
         return _ENTRY_BYTES + len(value) * (8 + sys.getsizeof(value[-1]))
     return _ENTRY_BYTES + sys.getsizeof(value)

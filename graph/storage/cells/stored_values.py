@@ -30,6 +30,7 @@ import numpy.typing as npt
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.base.blocks import Block, Extent
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.nested_values import nested_bytes
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -171,6 +172,8 @@ def _object_bytes(value: Any) -> int:
     """An estimate of the memory of a decoded value."""
     if type(value) in (str, array, bytes):
         return sys.getsizeof(value)
+    if size := nested_bytes(value):
+        return size
     if type(value) is list:
         return sys.getsizeof(value) + (len(value) * _object_bytes(value[-1]) if value else 0)
     if type(value) in (int, float, bool):

@@ -14,6 +14,7 @@ from itertools import islice
 from typing import Any
 
 from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.base.nested_values import column_at, values_at
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.sort_keys import (
     END,
@@ -29,7 +30,7 @@ from rayft.graph.values import semantics
 from rayft.graph.values.semantics import rank_of
 from rayft.graph.values.vector import Vector
 
-__all__ = ["RangeIndex", "RangeShape", "complete", "complete_keys"]
+__all__ = ["PathIndex", "RangeIndex", "RangeShape", "complete", "complete_keys"]
 
 # ``<`` holds between no two values of these types, and ``<=`` only between equal ones.
 _ONLY_EQUAL = (semantics.POINT, semantics.DURATION, semantics.IDENTIFIER)
@@ -99,6 +100,18 @@ class RangeIndex(Index):
         return round(distinct)
 
 
+class PathIndex(RangeIndex):
+    """A range index on parts of properties. It is given the whole values of its ``top_keys``."""
+
+    __slots__ = ()
+
+    def key(self, values: Sequence[Any]) -> bytes | None:
+        return super().key(values_at(self.info.properties, values))
+
+    def keys(self, columns: Sequence[Vector]) -> list[Any]:
+        return super().keys([*map(column_at, self.info.properties, columns)])
+
+
 @dataclass(frozen=True, slots=True)
 class RangeShape:
     """The form of a range in an index. Its values are passed apart, in the fields' order.
@@ -127,7 +140,7 @@ class RangeShape:
     def bounds(self, values: Sequence[Any]) -> tuple[bytes, bytes]:
         """Compute the range's inclusive lower and exclusive upper key from its Cypher values.
 
-        For a bound that is a list, the range holds all lists.
+        For a bound that is a list or a map, the range holds all of that type.
         """
         rest = iter(values)
         low, high = self._own_bounds(rest)
@@ -158,7 +171,7 @@ def _side(value: Any, inclusive: bool, upper: bool) -> tuple[bytes, bytes]:
     """The range of the keys that are above, or (``upper``) below, a value."""
     rank = rank_of(value)
     least, most = type_range(rank)
-    if rank == semantics.LIST:
+    if rank in (semantics.LIST, semantics.MAP):
         return least, most
     key = equality_key((value,))
     if key is None or rank == semantics.VECTOR:

@@ -19,7 +19,9 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.values import semantics
+from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import order_key, rank_of
 from rayft.graph.values.vector import Kind, Vector
 
@@ -62,7 +64,7 @@ _TEMPORAL_BYTES = {
     semantics.LOCAL_TIME: (7,),
     semantics.DURATION: (16, 9, 9),
 }
-_NEVER_STORED = (semantics.MAP, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
+_NEVER_STORED = (semantics.NULL, semantics.NODE, semantics.RELATIONSHIP, semantics.PATH)
 # Fewer values are sooner encoded one by one.
 _VECTOR_ROWS_MIN = 32
 
@@ -109,6 +111,9 @@ def _body(rank: int, value: Any) -> bytes:
         return b"\x01" if value else b"\x00"
     if rank == semantics.LIST:
         return b"".join(map(sort_key, value))
+    if rank == semantics.MAP:
+        names = sorted(value)
+        return b"".join(map(sort_key, (len(names), *names, *map(value.get, names))))
     if rank == semantics.STRING:
         return string_prefix(value)[1:]
     if rank == semantics.BYTES:
@@ -135,12 +140,21 @@ def type_range(rank: int) -> tuple[bytes, bytes]:
     return _TAGS[rank], _TAGS[rank + 1]
 
 
-def _is_storable(value: Any) -> bool:
-    """Whether a Cypher value is of a kind that properties have. Null is not."""
+def _may_equal(value: Any, work: Work | None = None) -> bool:
+    """Whether a stored value can equal this one. None does if it has a null or NaN anywhere."""
     rank = rank_of(value)
-    if rank == semantics.LIST:
-        return all(rank_of(item) != semantics.LIST and _is_storable(item) for item in value)
-    return rank != semantics.NULL and rank not in _NEVER_STORED
+    if rank == semantics.LIST or rank == semantics.MAP:
+        work = work or Work()
+        if work.level >= NESTED_LEVELS_MAX:
+            return False
+        work.enter(len(value))
+        members = value.values() if rank == semantics.MAP else value
+        found = all(_may_equal(member, work) for member in members)
+        work.level -= 1
+        return found
+    if rank == semantics.POINT:
+        return all(map(_may_equal, value))
+    return bool(value == value) if rank == semantics.NUMBER else rank not in _NEVER_STORED
 
 
 def equality_key(values: Sequence[Any]) -> bytes | None:
@@ -149,16 +163,10 @@ def equality_key(values: Sequence[Any]) -> bytes | None:
     for value in values:
         kind = type(value)
         plain = kind is int or kind is str or (kind is float and value == value)
-        if not plain and (not _is_storable(value) or _has_nan(value)):
+        if not plain and not _may_equal(value):
             return None
         key += sort_key(value)
     return key
-
-
-def _has_nan(value: Any) -> bool:
-    if isinstance(value, float):
-        return value != value
-    return rank_of(value) in (semantics.LIST, semantics.POINT) and any(map(_has_nan, value))
 
 
 def _number_keys(vector: Vector) -> list[bytes | None]:

@@ -19,6 +19,7 @@ from neo4j.spatial import Point
 from rayft.graph.errors import SchemaError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.base.nested_values import column_at
 from rayft.graph.storage.cells.properties import Properties
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.point_keys import Box, Points
@@ -181,16 +182,20 @@ class IndexReads(Reads):
         start: int | None = 0
         while left and start is not None:
             ids, start = self.scan_members(index, start, next(sizes))
-            read = self.node_property if index.entity == NODE else self.relationship_property
-            ids = ids[read(ids, index.properties[0]).null_mask()]
+            ids = ids[self._column_of(index, 0, ids).null_mask()]
             left -= len(ids)
             if shape.missing > 1 and len(ids):
-                columns = [read(ids, name).to_list() for name in index.properties[1:]]
+                later = range(1, len(index.properties))
+                columns = [self._column_of(index, place, ids).to_list() for place in later]
                 keys = [b"".join(map(sort_key, row)) for row in zip(*columns, strict=True)]
                 ordered, ids = ordered.with_many(keys, ids), _EMPTY
             yield ids
         if ordered.size:
             yield from ordered.pages(b"", END, shape.descending, sizes)
+
+    def _column_of(self, index: IndexInfo, place: int, ids: IntArray) -> Vector:
+        read = self.node_property if index.entity == NODE else self.relationship_property
+        return column_at(index.properties[place], read(ids, index.top_keys[place]))
 
     # texts and points
 
@@ -277,12 +282,12 @@ class IndexReads(Reads):
         return scan(None if rule.label == ANY_TYPE else rule.label, start, limit)
 
     def values_of(self, rule: IndexInfo | ConstraintInfo, ids: IntArray) -> list[Vector]:
-        """Read the properties of an index or constraint for ``ids``, whatever their labels."""
+        """Read the ``top_keys`` of an index or constraint for ``ids``, whatever their labels."""
         read = self.node_property if rule.entity == NODE else self.relationship_property
         if isinstance(rule, IndexInfo) and rule.whole:
             held = self._columns_of(rule).texts(ids, self.key_names.names)
             return [all_texts(held, len(ids))]
-        return [read(ids, name) for name in rule.properties]
+        return [read(ids, name) for name in rule.top_keys]
 
     def stored_values(self, rule: IndexInfo | ConstraintInfo, key: str, ids: IntArray) -> list[Any]:
         """The values of a known property in their stored form, in which vectors are packed."""
@@ -299,11 +304,11 @@ class IndexReads(Reads):
         return index.key(self.indexed_values(index.info, owner))
 
     def indexed_values(self, rule: IndexInfo | ConstraintInfo, owner: int) -> list[Any]:
-        """The values that one entity has of the rule's properties, whatever its labels."""
+        """The values that one entity has of the rule's ``top_keys``, whatever its labels."""
         numbers = self.key_names.ids
         columns = self.node_columns if rule.entity == NODE else self.relationship_columns
         values = []
-        for name in rule.properties:
+        for name in rule.top_keys:
             number = numbers.get(name)
             values.append(None if number is None else columns[number].value(owner))
         return values
@@ -323,7 +328,7 @@ class IndexReads(Reads):
         count = self.label_count if info.entity == NODE else self.type_count
         if info.whole:
             return sum(map(count, info.labels))
-        needed = info.properties if index.partial else info.properties[:1]
+        needed = info.top_keys if index.partial else info.top_keys[:1]
         numbers = [self.key_names.ids[name] for name in needed if name in self.key_names.ids]
         values = sum([self._columns_of(info)[number].count for number in numbers])
         return values if info.label == ANY_TYPE else min(sum(map(count, info.labels)), values)

@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import Any
 
+from rayft.graph.storage.base.nested_values import nested_bytes, top_keys_of
 from rayft.graph.storage.cells.chunked import CHUNK_IDS, pieces
 from rayft.graph.storage.cells.columns import OBJECT, STRING
 from rayft.graph.storage.cells.tables import CellTable
@@ -253,6 +254,8 @@ def _heap_bytes(value: Any) -> int:
     kind = type(value)
     if kind in (int, float, bool):
         return 0
+    if kind is not str and (size := nested_bytes(value)):  # its bytes in the log are far fewer
+        return _HEAP_ENTRY_BYTES + size + size // 2
     size = sys.getsizeof(value)
     if kind is list and value:  # floats are packed
         size += len(value) * (0 if type(value[0]) is float else sys.getsizeof(value[-1]))
@@ -269,8 +272,9 @@ def _column_bytes(vector: Vector) -> int:
     elif vector.kind is Kind.STRING and all(sample):
         each = _CELL_BYTES + _HEAP_ENTRY_BYTES
         size = each * len(sample) + 2 * sum(map(str.__sizeof__, sample))
-    else:
-        size = _values_bytes(sample)
+    else:  # rows may share a large value, which is measured once
+        sizes = {key: _values_bytes([v]) for key, v in {id(v): v for v in sample}.items()}
+        size = sum([sizes[id(value)] for value in sample])
     if not size and len(sample) < rows:
         return _values_bytes(vector.data[~vector.null_mask()].tolist())
     return size * rows // max(len(sample), 1)
@@ -291,7 +295,7 @@ def _index_bytes(root: RootState, spec: IndexSpec | ConstraintSpec) -> int:
         count = root.table.count
     columns = root.node_columns if on_nodes else root.relationship_columns
     size = 1
-    for key in spec.properties:
+    for key in top_keys_of(spec.properties):
         if (number := root.key_names.ids.get(key)) is not None:
             column = columns[number]
             each = _INDEX_ENTRY_BYTES

@@ -23,7 +23,7 @@ from rayft.graph.storage.base.layers import SLICE_KEYS
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.index.neighbours import SavedNeighbours
-from rayft.graph.storage.index.ranges import RangeIndex
+from rayft.graph.storage.index.ranges import PathIndex, RangeIndex
 from rayft.graph.storage.index.sorted_entries import NO_ENTRIES, SortedEntries
 from rayft.graph.storage.index.vectors import VectorIndex
 from rayft.graph.storage.index.words import FulltextIndex, all_texts
@@ -73,7 +73,7 @@ def build_index(
         hurried: a thread also fills a large text or point index, which is otherwise filled here.
     """
     if info.kind in ORDERED:
-        return RangeIndex(info)
+        return PathIndex(info) if info.has_paths else RangeIndex(info)
     index = _KINDS.get(info.kind, Index)(info)
     if isinstance(index, VectorIndex) and saved is not None:
         for length, neighbours in saved(info).items():
@@ -172,8 +172,8 @@ def created_keys(
 
     Other threads run between the slices.
     """
-    names = op.properties if index.info.whole else index.info.properties
-    needed = names if index.partial else index.info.properties[:1]
+    names = op.properties if index.info.whole else index.info.top_keys
+    needed = names if index.partial else index.info.top_keys[:1]
     if not any(name in op.properties for name in needed):
         return
     for start in range(0, len(op.ids), SLICE_KEYS):
@@ -200,7 +200,7 @@ def enter_new(
             texts = [(name, [value]) for name, value in values.items()]
             key = index.keys([all_texts(texts, 1)])[0]
         else:
-            key = index.key([*map(values.get, index.info.properties)])
+            key = index.key([*map(values.get, index.info.top_keys)])
         if key is not None:
             _replace_entry(root, index, owner, None, key)
 
@@ -225,7 +225,9 @@ def replace_entries(
             continue
         values = root.indexed_values(info, owner)
         new_key = index.key(values)
-        values[info.properties.index(name)] = old
+        for place, key in enumerate(info.top_keys):  # several paths may begin with one key
+            if key == name:
+                values[place] = old
         _replace_entry(root, index, owner, index.key(values), new_key)
 
 

@@ -24,6 +24,7 @@ from rayft.graph.errors import (
 )
 from rayft.graph.limits import INDEX_PROPERTIES_MAX, INDEXES_MAX
 from rayft.graph.storage.base.forked_dict import forked
+from rayft.graph.storage.base.nested_values import is_path, top_keys_of
 from rayft.graph.storage.base.property_types import joined_types, shown_value
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete
@@ -116,7 +117,7 @@ def apply_schema(root: IndexReads, write_set: WriteSet, counters: Counters) -> N
             )
         if isinstance(op, (CreateIndex, CreateConstraint)) and op.spec.label:
             names[op.spec.entity] += _labels(op.spec)
-            names["key"] += op.spec.properties
+            names["key"] += top_keys_of(op.spec.properties)
         if changed is not schema:
             ranges = _ranges_after(root, op, (schema, changed), ranges)
         schema = changed
@@ -303,6 +304,12 @@ def _check_spec(
         raise SchemaError(
             f"{what} has different properties, not {list(properties)}",
             code="Neo.ClientError.Schema.RepeatedPropertyInCompositeSchema",
+        )
+    if spec.kind != RANGE and any(map(is_path, properties)):
+        raise SchemaError(
+            f"{what} of kind {spec.kind!r} cannot be on a part of a property, as in {shown(spec)}; "
+            "only a range index can. Keep that part in a property of its own",
+            code=_ARGUMENT_ERROR,
         )
     if not least <= len(properties) <= most:
         count = f"{least}" if least == most else f"{least} to {most}"

@@ -147,6 +147,7 @@ def _options(record: DatabaseRecord, listing: Listing) -> dict[str, Any]:
         "memoryLimit": record.memory_bytes_max,
         "pastRetention": record.past_seconds,
         "pastLimit": record.past_bytes_max,
+        "nestedProperties": record.nested_properties,
         "fallback": listing.inherited and record.name == DEFAULT_DATABASE,
     }
     return {key: value for key, value in options.items() if value}

@@ -9,6 +9,9 @@ import secrets
 from collections.abc import Callable
 from typing import Any, Final
 
+from msgspec import UNSET
+
+from rayft.actors.base import formats
 from rayft.actors.database.databases import changes
 from rayft.actors.database.databases.changes import Change, IfTaken
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE, not_found
@@ -44,14 +47,20 @@ def if_taken(action: c.CreateDatabase | c.CreateAlias | c.CreateBranch) -> IfTak
 
 def _options(context: Context, given: tuple[c.DatabaseOption, ...] | Parameter) -> Options:
     if not isinstance(given, Parameter):
-        return read_options(
+        options = read_options(
             (key, context.value(value) if isinstance(value, Parameter) else value)
             for key, value in given
         )
-    if not isinstance(values := context.value(given), dict):
+    elif isinstance(values := context.value(given), dict):
+        options = read_options(values.items())
+    else:
         text = f"The parameter ${given.name} must be a map. Nothing was changed."
         raise GraphError(text, code=codes.STATEMENT_TYPE_ERROR)
-    return read_options(values.items())
+    view, needed = context.caller.view, formats.NESTED_PROPERTIES
+    leader = view.serving_leader
+    if options.nested_properties is True and leader and not view.has_format(leader, needed):
+        formats.require(needed, 0, "The option nestedProperties")  # that leader would overlook it
+    return options
 
 
 def request_for(change: Change) -> requests.Request:
@@ -97,6 +106,7 @@ async def _create(context: Context, action: c.CreateDatabase) -> Table | None:
         guarded=context.step.database != SYSTEM_DATABASE,
         past_seconds=options.past_seconds or 0,
         past_bytes_max=options.past_bytes_max or 0,
+        nested_properties=None if options.nested_properties is UNSET else options.nested_properties,
     )
 
     def as_before_the_upgrade(error: GraphError) -> None:
@@ -120,6 +130,7 @@ async def _alter(context: Context, action: c.AlterDatabase) -> Table | None:
         fallback=options.fallback,
         past_seconds=options.past_seconds,
         past_bytes_max=options.past_bytes_max,
+        nested_properties=options.nested_properties,
     )
     sent: list[requests.Request] = []
     if action.language is not None:

@@ -176,6 +176,8 @@ class Pipeline:
     def _admit(self, part: Part) -> None:
         """Ask for the servers' memory first: an undone write leaves its values in shared heaps."""
         self._room.admit(self.database, part.write_set, len(part.encoded))
+        if self._replica.format < formats.NESTED_PROPERTIES and part.write_set.holds_nested():
+            formats.require(formats.NESTED_PROPERTIES, self._replica.format, "Nested values")
 
     def _apply(self, write: Write, part: Part) -> None:
         """Change the graph, which checks rights and constraints, and its change log."""

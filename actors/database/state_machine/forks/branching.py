@@ -280,6 +280,14 @@ class Branching:
             raise _hidden()
         ours, write_sets = planned.sides.parent, planned.write_sets
         self._authorize_schema(request, parent, write_sets)
+        if not self._executor.settings.allows_nested(parent) and any(
+            write_set.holds_nested() for write_set in write_sets
+        ):
+            raise refused(
+                "The branch has nested property values, or an index or constraint for them, and "
+                f"'{parent.name}' does not store such values. First run ALTER DATABASE "
+                f"`{parent.name}` SET OPTION nestedProperties true"
+            )
         prepared = PreparedMerge(ours, write_sets, list(map(conflict_keys, write_sets)))
         is_captured = ours.changes.mode != OFF  # a capture needs the head of its time
         if is_captured and not planned.constraints:

@@ -85,7 +85,7 @@ ERRORS = [
     ("MERGE (a) ON ¶DELETE a", "Invalid input 'DELETE': expected CREATE or MATCH"),
     ("MERGE (a) ON CREATE ¶a.x = 1", "Invalid input 'a': expected SET"),
     ("SET ¶a[0..1] = 1", "SET takes n.key = value"),
-    ("SET a.x ¶+= 1", "Invalid input '+=': expected '='"),
+    ("SET a.x ¶< 1", "Invalid input '<': expected '='"),
     ("SET ¶(a):B = 1", "SET takes n.key = value, n = map, n += map or n:Label; labels take a"),
     ("REMOVE ¶a", "REMOVE takes n.key or n:Label"),
     ("DETACH ¶a", "Invalid input 'a': expected DELETE"),

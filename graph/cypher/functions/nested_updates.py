@@ -1,0 +1,105 @@
+"""The functions into which the planner turns SET and REMOVE of a part of a property.
+
+A *path* is the list of keys between a statement's variable and the map that it changes. Stored maps
+are never changed: each map along the path is copied.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from rayft.graph.cypher.expressions.basic import property_of
+from rayft.graph.cypher.expressions.collections import element_of
+from rayft.graph.cypher.functions.definition import Family
+from rayft.graph.cypher.functions.entities import labels, relationship_type
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.syntax import AddToMap
+from rayft.graph.errors import CypherTypeError, GraphError
+from rayft.graph.restricted.rules import read_rules
+from rayft.graph.restricted.view import RestrictedRoot
+from rayft.graph.storage.overlay import Overlay
+from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.semantics import type_name
+
+__all__ = ["FAMILY"]
+
+FAMILY = Family()
+
+
+@FAMILY.add("@owner", 2, needs_context=True)
+def owner_on(context: Context, base: Any, path: list[Any]) -> Any:
+    """The first node or relationship on a path. Without one, the value at its end."""
+    return _until_entity(context, base, path)[0]
+
+
+@FAMILY.add("@changed", 4, nulls=True, needs_context=True)
+def changed_properties(
+    context: Context, base: Any, path: list[Any], changes: Any, must_exist: bool
+) -> Mapping[str, Any]:
+    """The properties that a path's owner gets when the map at its end takes ``changes``.
+
+    A change to null removes its key. Missing maps are created, unless ``must_exist``.
+    """
+    owner, keys = _until_entity(context, base, path)
+    if not isinstance(changes, dict):
+        raise CypherTypeError(AddToMap.MISUSE)
+    if not keys:
+        return changes
+    held = [_stored(context, owner, keys)]
+    while True:
+        outer, place = held[-1], keys[: len(held)]
+        if not isinstance(outer, dict) and (outer is not None or must_exist):
+            raise _no_map(outer, place)
+        if len(held) == len(keys):
+            break
+        held.append((outer or {}).get(_key(keys[len(held)])))
+    old = held[-1] or {}
+    if all(value is None and key not in old for key, value in changes.items()):
+        return {}
+    new = {k: v for k, v in {**old, **changes}.items() if v is not None or k not in changes}
+    for outer, key in zip(reversed(held[:-1]), reversed(keys[1:]), strict=True):
+        new = {**(outer or {}), key: new}
+    return {keys[0]: new}
+
+
+def _until_entity(context: Context, value: Any, path: list[Any]) -> tuple[Any, list[Any]]:
+    """Follow a path up to its first entity, and return that with the rest of the path."""
+    for place, key in enumerate(path):
+        if type(value) is NodeRef or type(value) is RelationshipRef:
+            return value, path[place:]
+        value = element_of(value, key, context)
+    return value, []
+
+
+def _stored(context: Context, owner: NodeRef | RelationshipRef, keys: list[Any]) -> Any:
+    """Read the property that is changed. A hidden one would read as null, and be overwritten."""
+    key = _key(keys[0])
+    value = property_of(owner, key, context)
+    root = context.root.base if isinstance(context.root, Overlay) else context.root
+    if value is None and isinstance(root, RestrictedRoot):
+        of_node = isinstance(owner, NodeRef)
+        names = labels(context, owner) if of_node else [relationship_type(context, owner)]
+        rule = read_rules(root.restrictions).key(key, of_node)
+        if rule is not None and not rule.allows(names):
+            raise GraphError(
+                f"To change a part of the property `{key}`, a user needs the privilege to read it.",
+                code="Neo.ClientError.Security.Forbidden",
+            )
+    return value
+
+
+def _key(key: Any) -> str:
+    if type(key) is not str:
+        raise CypherTypeError(f"The key of a property or map is a String, not {type_name(key)}.")
+    return key
+
+
+def _no_map(value: Any, keys: list[str]) -> CypherTypeError:
+    name = ".".join(keys)[:200]
+    if value is None:
+        return CypherTypeError(f"+= cannot add to `{name}`, which does not exist. Set it to a Map.")
+    return CypherTypeError(
+        f"Cannot change a part of `{name}`, because it is no Map but of type {type_name(value)}. "
+        "Set it as a whole."
+    )

@@ -1,0 +1,71 @@
+"""Rewrites SET and REMOVE of a part of a property into ``entity += map``, which operators know.
+
+``SET n.address.city = $c, n.address.zip = $z`` becomes::
+
+    SET n += @changed(n, ['address'], @map([['city', $c], ['zip', $z]]), false)
+
+In ``SET row.node.rank = 1`` the entity is not the variable. Only the values tell the two apart, so
+``@owner`` finds it when the statement runs (``functions/nested_updates.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import groupby
+
+from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.plan import UpdateItem
+from rayft.graph.cypher.planner.context import Scope
+from rayft.graph.cypher.syntax import (
+    Expression,
+    FunctionCall,
+    Index,
+    ListLiteral,
+    Literal,
+    Property,
+    Variable,
+)
+from rayft.graph.values.vector import Kind
+
+__all__ = ["with_nested_updates"]
+
+
+def with_nested_updates(items: Iterable[UpdateItem], scope: Scope) -> tuple[UpdateItem, ...]:
+    """Rewrite the items whose subject may lie within a property.
+
+    Consecutive keys of one subject are set at once, like those of an entity.
+    """
+    found: list[UpdateItem] = []
+    for _, members in groupby(items, lambda i: object() if i.action == "merge" else i.subject):
+        group = list(members)
+        first = group[0]
+        # The subject is evaluated twice, so it must give the same both times.
+        if not isinstance(first.subject, (Property, Index)) or is_random(first.subject):
+            found += group
+        elif first.action == "merge":
+            assert first.value is not None
+            found.append(_update(first.subject, first.value, scope, must_exist=True))
+        else:
+            changes = FunctionCall("@map", (ListLiteral(tuple(map(_entry, group))),))
+            found.append(_update(first.subject, changes, scope, must_exist=False))
+    return tuple(found)
+
+
+def _entry(item: UpdateItem) -> Expression:
+    assert item.value is not None
+    return ListLiteral((item.names[0] if item.names else Literal(item.key), item.value))
+
+
+def _update(base: Expression, changes: Expression, scope: Scope, *, must_exist: bool) -> UpdateItem:
+    keys: list[Expression] = []
+    while isinstance(base, (Property, Index)):
+        keys.insert(0, Literal(base.key) if isinstance(base, Property) else base.index)
+        base = base.subject
+    path = ListLiteral(tuple(keys))
+    is_entity = isinstance(base, Variable) and scope.get(base.name) in (
+        Kind.NODE,
+        Kind.RELATIONSHIP,
+    )
+    owner = base if is_entity else FunctionCall("@owner", (base, path))
+    value = FunctionCall("@changed", (base, path, changes, Literal(must_exist)))
+    return UpdateItem("merge", owner, value=value)

@@ -1,0 +1,147 @@
+"""The option nestedProperties, and nested values on their ways through a whole database."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+from little_cluster import LittleCluster
+
+import rayft
+from rayft.actors.database.databases.changes import AlterDatabase, encode_change
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.rpc.requests import ChangeDatabases
+from tests.make_request import Autocommit
+
+ADDRESS = {"city": "Split", "lines": [["a", 1], None, 2.5], "more": {"none": None}}
+REMEDY = "SET OPTION nestedProperties true"
+
+
+def rows(db: rayft.Database, text: str, **parameters: Any) -> list[tuple[Any, ...]]:
+    return [tuple(row) for row in db.query(text, parameters)]
+
+
+def option(db: rayft.Database, name: str) -> Any:
+    ((options,),) = rows(db, "SHOW DATABASE $name YIELD options", name=name)
+    return options.get("nestedProperties")
+
+
+@pytest.fixture
+def db() -> Iterator[rayft.Database]:
+    with rayft.open() as opened:
+        yield opened
+
+
+@pytest.fixture
+def docs(db: rayft.Database) -> rayft.Database:
+    db.query("CREATE DATABASE docs OPTIONS {nestedProperties: true}")
+    found = db.use("docs")
+    found.query("CREATE INDEX city FOR (p:Person) ON (p.address.city)")
+    found.query("CREATE (p:Person {id: 1, address: $a})-[:MET {at: [$a]}]->(p)", {"a": ADDRESS})
+    return found
+
+
+def in_split(db: rayft.Database) -> list[tuple[Any, ...]]:
+    return rows(
+        db, "MATCH (p:Person)-[r]->() WHERE p.address.city = 'Split' RETURN p.address, r.at"
+    )
+
+
+def test_the_option_belongs_to_one_database(db: rayft.Database, docs: rayft.Database) -> None:
+    assert (option(db, "docs"), option(db, "neo4j")) == (True, None)
+    with pytest.raises(rayft.QueryError, match=REMEDY):
+        db.query("CREATE ({a: {}})")
+    db.query("ALTER DATABASE docs SET OPTION nestedProperties false")
+    with pytest.raises(rayft.QueryError, match=REMEDY):
+        docs.query("MATCH (p) SET p.address.zip = 1")
+    assert in_split(docs) == [(ADDRESS, [ADDRESS])]
+    with pytest.raises(rayft.QueryError, match="true or false"):
+        db.query("ALTER DATABASE docs SET OPTION nestedProperties 'yes'")
+
+
+def test_the_flag_is_the_default_and_values_outlast_a_restart(tmp_path: Path) -> None:
+    with rayft.open(tmp_path, nested_properties=True) as db:
+        db.query("CREATE INDEX ON :Person(address.city)")
+        db.query("CREATE (p:Person {address: $a})-[:MET {at: [$a]}]->(p)", {"a": ADDRESS})
+        db.query("CREATE DATABASE flat OPTIONS {nestedProperties: false}")
+        assert (option(db, "neo4j"), option(db, "flat")) == (True, None)
+        with pytest.raises(rayft.QueryError, match=REMEDY):
+            db.use("flat").query("CREATE ({a: {}})")
+        db.query("ALTER DATABASE flat REMOVE OPTION nestedProperties")
+        db.use("flat").query("CREATE ({a: {}})")
+        db.query("CREATE DATABASE docs OPTIONS {nestedProperties: true}")
+    with rayft.open(tmp_path) as db:
+        assert (option(db, "neo4j"), option(db, "docs")) == (None, True)
+        assert in_split(db) == [(ADDRESS, [ADDRESS])]
+
+
+def test_a_quota_counts_the_whole_value(db: rayft.Database, docs: rayft.Database) -> None:
+    db.query("ALTER DATABASE docs SET OPTION memoryLimit '1MB'")
+    with pytest.raises(rayft.QueryError, match="memoryLimit"):
+        docs.query("CREATE ({a: {b: [{c: $text}]}})", {"text": "x" * 2_000_000})
+
+
+def test_changes_and_the_past_have_both_values(db: rayft.Database, docs: rayft.Database) -> None:
+    db.query("ALTER DATABASE docs SET OPTION txLogEnrichment 'DIFF' SET OPTION pastRetention 600")
+    docs.query("MATCH (p) SET p.seen = true")
+    ((since,),), before = rows(docs, "CALL db.cdc.current()"), docs.bookmark
+    docs.query("MATCH (p) SET p.address.city = 'Zadar'")
+    ((state,),) = rows(docs, "CALL db.cdc.query($id) YIELD event RETURN event.state", id=since)
+    assert state["before"]["properties"] == {"address": ADDRESS}
+    assert state["after"]["properties"] == {"address": {**ADDRESS, "city": "Zadar"}}
+    assert in_split(docs) == [] and in_split(docs.as_of(before)) == [(ADDRESS, [ADDRESS])]
+
+
+def test_a_branch_is_merged_only_into_a_database_with_the_option(
+    db: rayft.Database, docs: rayft.Database
+) -> None:
+    db.query("CREATE BRANCH work FROM docs")
+    branch = db.use("docs@work")
+    branch.query("MATCH (p) SET p.address.zip = 21000 CREATE ({numbers: [1, 2.5]})")
+    changed = rows(branch, "CALL rayft.branch.diff() YIELD after RETURN after.properties.address")
+    assert ({**ADDRESS, "zip": 21000},) in changed
+    db.query("ALTER DATABASE docs REMOVE OPTION nestedProperties")
+    with pytest.raises(rayft.QueryError, match=f"`docs` {REMEDY}"):
+        db.query("MERGE BRANCH work INTO docs")
+    db.query(f"ALTER DATABASE docs {REMEDY}")
+    db.query("MERGE BRANCH work INTO docs")
+    merged = rows(docs, "MATCH (n) RETURN coalesce(n.address.zip, n.numbers) ORDER BY id(n)")
+    assert repr(merged) == "[(21000,), ([1, 2.5],)]"
+    branch.query("MATCH (p:Person) SET p.address.zip = 1")
+    docs.query("MATCH (p:Person) SET p.address.city = 'Zadar'")
+    with pytest.raises(rayft.QueryError, match="conflict"):  # a property is merged as a whole
+        db.query("MERGE BRANCH work INTO docs")
+
+
+def test_a_backup_has_the_values_the_index_and_the_option(
+    db: rayft.Database, docs: rayft.Database, tmp_path: Path
+) -> None:
+    db.backup(tmp_path / "all.backup")
+    with rayft.open() as other:
+        other.restore(tmp_path / "all.backup")
+        assert option(other, "docs") is True
+        assert in_split(other.use("docs")) == [(ADDRESS, [ADDRESS])]
+        assert (["address.city"],) in rows(other.use("docs"), "SHOW INDEXES YIELD properties")
+
+
+def test_a_dump_creates_the_same_graph(db: rayft.Database, docs: rayft.Database) -> None:
+    db.query(f"ALTER DATABASE neo4j {REMEDY}")
+    for (statement,) in rows(docs, "DUMP DATABASE"):
+        db.query(statement)
+    assert in_split(db) == [(ADDRESS, [ADDRESS])]
+    shown = "SHOW INDEXES YIELD createStatement"
+    assert rows(db, shown) == rows(docs, shown)
+
+
+def test_nothing_nested_enters_a_log_of_format_4() -> None:
+    cluster = LittleCluster(1, newest_format=4, queries=QuerySettings(nested_properties=True))
+    cluster.write("CREATE ({flat: [1]})")
+    change = encode_change(AlterDatabase("neo4j", nested_properties=True))
+    for reply in (
+        cluster.ask(Autocommit, "CREATE ({a: {b: 1}})"),
+        cluster.ask(Autocommit, "CREATE INDEX ON :A(a.b)"),
+        cluster.ask(ChangeDatabases, change=change),
+    ):
+        assert "runs an older version" in repr(reply)
