@@ -6,6 +6,7 @@ hidden property like one that is not there. Counts are exact, and so take a scan
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from functools import partial
@@ -31,8 +32,8 @@ _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 # A scan looks at no fewer ids at a time, because most of them may be hidden.
 _PAGE_ROWS_MIN = 256
 _PAGE_ROWS_MAX = 65_536
-# Up to so many types are each looked for by a scan that ends early. More are counted in one scan.
-_SCANNED_TYPES_MAX = 16
+# Up to so many names are each looked for by a scan that ends early. More are counted in one scan.
+_SCANNED_NAMES_MAX = 16
 # Relationships, visible or not, that an expansion holds at a time, unless one node has more.
 _EXPAND_ROWS_MAX = 262_144
 
@@ -85,12 +86,17 @@ class RestrictedReads(CheckedWrites):
         return sum([int(np.count_nonzero(~values.null_mask())) for values in found])
 
     def labels(self) -> list[str]:
-        scans = {label: partial(self.scan_nodes, label) for label in self._root.labels()}
+        names = self._root.labels()
+        if not self._visible.hides_nodes():
+            return names
+        if len(names) > _SCANNED_NAMES_MAX:
+            return [*filter(self._label_counts().get, names)]
+        scans = {label: partial(self.scan_nodes, label) for label in names}
         return [label for label, scan in scans.items() if any(map(len, pages(scan)))]
 
     def types(self) -> list[str]:
         names = self._root.types()
-        if len(names) > _SCANNED_TYPES_MAX:
+        if len(names) > _SCANNED_NAMES_MAX:
             return [*filter(self.type_count, names)]
         scans = {name: partial(self.scan_relationships, name) for name in names}
         return [name for name, scan in scans.items() if any(map(len, pages(scan)))]
@@ -105,10 +111,25 @@ class RestrictedReads(CheckedWrites):
         return [key for key in known if key in found]
 
     def _node_count(self, label: str | None) -> int:
+        if label is not None and "labels" in self._counts:
+            return self._label_counts()[label]
         if ("nodes", label) not in self._counts:
             self._counts["nodes", label] = sum(map(len, pages(partial(self.scan_nodes, label))))
         count: int = self._counts["nodes", label]
         return count
+
+    def _label_counts(self) -> Counter[str]:
+        """How many visible nodes have each label, by one scan."""
+        if "labels" not in self._counts:
+            found = Counter[str]()
+            for ids in pages(partial(self.scan_nodes, None)):
+                places, sets = self._root.label_sets(ids)
+                for labels, count in zip(sets, np.bincount(places).tolist(), strict=True):
+                    for label in labels:
+                        found[label] += count
+            self._counts["labels"] = found
+        counts: Counter[str] = self._counts["labels"]
+        return counts
 
     def _type_counts(self, type: str | None) -> tuple[int, int]:
         """How many relationships (of a type) are visible, and how many ends they have."""

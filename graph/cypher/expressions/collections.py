@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import math
+import operator
 from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.expressions.basic import property_of, property_vector
+from rayft.graph.cypher.expressions.basic import check_alive, property_of, property_vector
 from rayft.graph.cypher.runtime.evaluation import (
     BinaryNode,
     Compiled,
@@ -146,11 +147,27 @@ class IndexNode(Compiled):
         subject = self.subject.operand(chunk, context)
         index = self.index.operand(chunk, context)
         if subject.kind is Kind.NODE or subject.kind is Kind.RELATIONSHIP:
-            key = boxed(index)[0] if len(index) == 1 else None
-            if isinstance(key, str) and len(subject) == length:
-                return property_vector(subject, key, context)
+            keys = boxed(index)
+            if len(subject) == length and set(map(type, keys)) == {str}:
+                if len(distinct := set(keys)) == 1:
+                    return property_vector(subject, keys[0], context)
+                if subject.valid is None:
+                    return _property_of_each(subject, keys, distinct, context)
         pairs = zip(boxed(subject, length), boxed(index, length), strict=True)
         return tighten([element_of(value, key, context) for value, key in pairs])
+
+
+def _property_of_each(
+    entities: Vector, keys: list[str], distinct: set[str], context: Context
+) -> Vector:
+    """Read another property of each node or relationship, of which none is null."""
+    root = context.root
+    reader = root.node_reader if entities.kind is Kind.NODE else root.relationship_reader
+    readers = {key: reader(key) for key in distinct}
+    found = tighten([*map(operator.call, map(readers.__getitem__, keys), entities.data.tolist())])
+    if context.check_deleted:
+        check_alive(entities, found.null_mask(), context)
+    return found
 
 
 def element_of(value: Any, key: Any, context: Context) -> Any:
@@ -354,6 +371,8 @@ def is_member(value: Any, items: Any) -> bool | None:
     """``value IN items`` for one row: ``any(equals)``, three-valued."""
     if items is None:
         return None
+    if type(value) is str and type(items) is list:  # a string equals nothing of another type
+        return value in items or (None if None in items else False)
     unknown = False
     for item in semantics.as_list(items):
         equal = semantics.equals(value, item)

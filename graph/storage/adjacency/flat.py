@@ -12,8 +12,9 @@ from collections.abc import Mapping
 import numpy as np
 
 from rayft.graph.storage.adjacency.groups import Group
-from rayft.graph.storage.adjacency.runs import TYPE_BITS, Array, Edges, Selection, narrowed, spans
+from rayft.graph.storage.adjacency.runs import TYPE_BITS, Array, Edges, Selection, narrowed
 from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.distinct import spans
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray

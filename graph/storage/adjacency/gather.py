@@ -25,9 +25,9 @@ from rayft.graph.storage.adjacency.runs import (
     Selection,
     of_types,
     ordered,
-    spans,
     taken,
 )
+from rayft.graph.storage.base.distinct import spans
 from rayft.graph.storage.cells.chunked import CHUNK_MASK, sorted_by_chunk
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.values.vector import BoolArray, IntArray

@@ -36,7 +36,6 @@ __all__ = [
     "offsets_of",
     "offsets_type",
     "ordered",
-    "spans",
     "taken",
 ]
 
@@ -57,14 +56,6 @@ _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 NO_EDGES: Edges = (_EMPTY, _EMPTY, _EMPTY)
 
 assert CATALOG_NAMES_MAX <= TYPE_MASK
-
-
-def spans(starts: IntArray, counts: IntArray) -> IntArray:
-    """For each ``i``, ``counts[i]`` consecutive indices from ``starts[i]`` on; end to end."""
-    ends = counts.cumsum()
-    index: IntArray = (starts - ends + counts).repeat(counts)
-    index += np.arange(len(index))
-    return index
 
 
 def concatenated(parts: Sequence[Entries]) -> Entries:

@@ -15,7 +15,7 @@ import numpy.typing as npt
 
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["among", "common", "disjoint", "distinct", "last_places", "without"]
+__all__ = ["among", "common", "disjoint", "distinct", "last_places", "spans", "without"]
 
 Integers = TypeVar("Integers", bound=np.signedinteger[Any])
 
@@ -75,3 +75,11 @@ def disjoint(ids: IntArray, others: IntArray) -> bool:
     if len(ids) > len(others):
         ids, others = others, ids
     return not bool(among(ids, others).any())
+
+
+def spans(starts: IntArray, counts: IntArray) -> IntArray:
+    """For each ``i``, ``counts[i]`` consecutive indices from ``starts[i]`` on; end to end."""
+    ends = counts.cumsum()
+    index: IntArray = (starts - ends + counts).repeat(counts)
+    index += np.arange(len(index))
+    return index

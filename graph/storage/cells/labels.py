@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 
 import numpy as np
 
+from rayft.graph.storage.base.distinct import spans
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, Epoch, Piece
 from rayft.graph.storage.cells.sparse_cells import SparseCells
-from rayft.graph.storage.cells.tables import CellTable
+from rayft.graph.storage.cells.tables import CellTable, texts_of
 from rayft.graph.storage.cells.tagged_cells import NULL
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
@@ -66,10 +68,7 @@ class Labels(CellTable[Bitmap]):
         """Which set of labels each node has, and those sets."""
         (dense, _), *others = self._dense_groups(ids)
         if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(ids), None):
-            known: dict[tuple[str, ...], int] = {}
-            sets = map(tuple, self.name_lists(ids, texts))
-            places = [known.setdefault(labels, len(known)) for labels in sets]
-            return np.array(places, dtype=np.int64), list(known)
+            return self._sets_of_cells(ids, texts)
         bits: IntArray = np.zeros(len(ids), dtype=np.int64)
         for label in dense:
             bits = 2 * bits + self.arrays[label].mask(ids)
@@ -77,6 +76,25 @@ class Labels(CellTable[Bitmap]):
             return bits, [self.of_one(ids.item(0), texts)]
         _, first, numbers = np.unique(bits, return_index=True, return_inverse=True)
         return numbers, [self.of_one(node, texts) for node in ids[first].tolist()]
+
+    def _sets_of_cells(
+        self, ids: IntArray, texts: Sequence[str]
+    ) -> tuple[IntArray, list[tuple[str, ...]]]:
+        """Number the sets by their first label, then by that number and the second, and so on."""
+        rows, labels = self.held(ids)
+        labels = labels[np.argsort(rows << 32 | labels)]
+        counts = np.bincount(rows, minlength=len(ids))
+        starts, codes = counts.cumsum() - counts, np.zeros(len(ids), dtype=np.int64)
+        longer, position, unused = counts.nonzero()[0], 0, 1
+        while len(longer):
+            pairs = codes[longer] << 32 | labels[starts[longer] + position]
+            known, numbers = np.unique(pairs, return_inverse=True)
+            codes[longer] = numbers + unused
+            position, unused = position + 1, unused + len(known)
+            longer = longer[counts[longer] > position]
+        _, first, numbers = np.unique(codes, return_index=True, return_inverse=True)
+        listed = tuple(texts_of(labels[spans(starts[first], counts[first])], texts))
+        return numbers, [listed[a:b] for a, b in pairwise([0, *counts[first].cumsum().tolist()])]
 
 
 class SparseMembers:

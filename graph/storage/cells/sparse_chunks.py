@@ -19,6 +19,7 @@ import numpy.typing as npt
 
 from rayft.graph.limits import CATALOG_NAMES_MAX
 from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.base.distinct import spans
 from rayft.graph.storage.cells.chunked import CHUNK_IDS, Epoch
 from rayft.graph.storage.cells.tagged_cells import NULL, TAGS, TagArray
 from rayft.graph.values.vector import IntArray
@@ -96,8 +97,7 @@ class CellArrays(NamedTuple):
         firsts = (offsets << _NAME_BITS).astype(np.uint32)
         starts = self.places.searchsorted(firsts)
         counts = self.places.searchsorted(firsts + np.uint32(1 << _NAME_BITS)) - starts
-        shifts = np.repeat(starts - (counts.cumsum() - counts), counts)
-        return shifts + np.arange(len(shifts)), counts
+        return spans(starts, counts), counts
 
     def changed(self, changes: CellArrays) -> CellArrays:
         """These cells with others put in, among which a null removes a cell."""
