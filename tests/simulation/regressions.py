@@ -21,7 +21,7 @@ class Found:
     test: str
 
 
-UNIT = "tests/unit/actors/"
+UNIT = "tests/unit/actors/database/"
 
 FOUND = (
     Found(
