@@ -54,11 +54,15 @@ class Space:
         return has_news and self._thread.takes_snapshots and self._clock() >= self._due_at
 
     def free(self) -> Job[None]:
+        live_bytes = 0  # when the files to empty were chosen
         with suppress(GraphError), self.using_reserve():
             yield from self.checkpoint()
+            live_bytes = self._blocks.base.size
             yield from self.empty_files(DEAD_PART)
         self.close_old_files()
-        self._freed_at, self._due_at = self._thread.saved_count, self._clock() + PAUSE_SECONDS
+        # The checkpoints that emptied the files have also stored the deletions that came meanwhile.
+        self._freed_at = -1 if self._blocks.base.size < live_bytes else self._thread.saved_count
+        self._due_at = self._clock() + PAUSE_SECONDS
 
     def close_old_files(self) -> None:
         """Collect garbage if that may hold a removed file, whose space is not free before."""

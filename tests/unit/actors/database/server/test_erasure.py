@@ -21,6 +21,7 @@ from rayft.actors.database.gateway.cluster.caller import value_of
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.server.repair import erasure
+from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.state_machine.log_commands import LogArchived
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.graph.storage.digest import digest
@@ -174,6 +175,29 @@ def test_a_drop_frees_a_full_disk(cluster: LittleCluster, tmp_path: Path, restar
     server.disk.free_bytes = lambda: 2**20
     cluster.pass_time(0.2)
     assert b"reserve" in cluster.write(DELETE).body
+
+
+def test_a_drop_amid_the_emptying_of_other_files_frees_its_own_file(
+    cluster: LittleCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    change(cluster, CreateDatabase("large"))
+    run(cluster, f"UNWIND range(1, 500) AS i CREATE ({{x: '{'x' * 1000}' + i}})", database="large")
+    server, is_held, empty_files = cluster.leader(), True, Space.empty_files
+
+    def empty_no_file(space: Space, _: float) -> Iterator[None]:
+        while is_held:
+            yield
+        monkeypatch.setattr(Space, "empty_files", empty_files)
+        yield from space.checkpoint()
+
+    monkeypatch.setattr(Space, "empty_files", empty_no_file)
+    run(cluster, "CREATE (:Kept)")  # in the same file
+    server.disk.free_bytes = lambda: limits.DISK_FREE_BYTES_MIN // 4
+    cluster.pass_time(2.0)
+    change(cluster, DropDatabase("large"))
+    is_held = False
+    cluster.pass_time(4.0)
+    assert sum(server.assembly.snapshots.blocks.base.manifest.lengths.values()) < 100_000
 
 
 @pytest.mark.parametrize("days", [0, 2])
