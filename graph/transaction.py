@@ -29,6 +29,7 @@ from rayft.graph.cypher.operators.statement_writer import StatementWriter
 from rayft.graph.cypher.plan_text import plan_text
 from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.procedures.schema_commands import evaluated_options, schema_write_set
+from rayft.graph.cypher.procedures.ttl_commands import ttl_write_set
 from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
@@ -480,12 +481,19 @@ class Transaction:
         execution = self._execution(prepared, parameters)
         given = evaluated_options(command, execution.context)
         root, nested = stored_root(self.root), self._limits.nested_properties
-        step = schema_write_set(command, root, parameters, given, allows_nested=nested)
-        execution.budget.admit(growth_bytes(stored_root(self.root), step))
+        if command.target == "ttl":
+            step = ttl_write_set(command.action, given, root.schema, execution.context.now)
+        else:
+            step = schema_write_set(command, root, parameters, given, allows_nested=nested)
+        execution.budget.admit(growth_bytes(root, step))
         counters = self.root.apply(step) if not step.empty else Counters()
         self._add(step, counters)
         result = Result((), iter(()), prepared.query_type, counters, plan)
-        if step.empty and (command.if_exists or command.action == "drop"):
+        if (
+            step.empty
+            and (command.if_exists or command.action == "drop")
+            and command.target != "ttl"
+        ):
             created = command.action == "create"
             result.notifications = (no_effect(prepared.text, created=created),)
         elif _lacks_dimensions(command, given):

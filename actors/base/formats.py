@@ -77,6 +77,7 @@ __all__ = [
     "STAGED_WRITES",
     "STANDBY_REPORTS",
     "TIMED_ENTRIES",
+    "TIME_TO_LIVE",
     "TRIGGERS",
     "TYPED_MESSAGES",
     "VOUCHING",
@@ -154,6 +155,8 @@ BACKUP_MANIFESTS = 5
 STANDBY_REPORTS = 5
 # From here on write sets and stored graphs may hold triggers, and roles the privilege for them.
 TRIGGERS = 5
+# From here on a schema may have time to live, and a role the privilege for it.
+TIME_TO_LIVE = 5
 # From here on graphs are stored in version 3 (``graph/storage/DESIGN.md``).
 COMPACT_ROOTS = 5
 

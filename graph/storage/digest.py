@@ -42,7 +42,7 @@ from rayft.graph.storage.cells.sparse_chunks import SparseChunk
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import TagArray
 from rayft.graph.storage.reading.bulk import Reads
-from rayft.graph.storage.schema import SEARCHED
+from rayft.graph.storage.schema import WITH_OPTIONS
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["DIGEST_BYTES", "SCRUB_TURNS", "digest", "quick_digest"]
@@ -95,7 +95,7 @@ def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
         info = index.info
         _text(state, info.name, info.kind, info.entity, info.label, *info.properties)
         _text(state, info.constraint or "")
-        if info.kind in SEARCHED:
+        if info.kind in WITH_OPTIONS:
             _text(state, *info.more_labels)
             _text(state, *[f"{name}={value}" for name, value in info.options])
     # Uniqueness is told by its index: servers of older releases agree while there is nothing else.

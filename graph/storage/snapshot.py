@@ -64,9 +64,10 @@ from rayft.graph.storage.projections import catalog_parts, with_catalog_part
 from rayft.graph.storage.schema import (
     LABEL,
     NODE,
+    ORDERED,
     RANGE,
-    SEARCHED,
     UNIQUE,
+    WITH_OPTIONS,
     ConstraintInfo,
     IndexInfo,
     Schema,
@@ -149,8 +150,9 @@ def _version(root: Root) -> int:
         return 6
     if root.changes != ChangeLog():
         return 5
-    rules: list[IndexInfo | ConstraintInfo] = [*root.indexes(), *root.constraints()]
-    if any(rule.kind in SEARCHED for rule in rules):
+    rules: list[IndexInfo | ConstraintInfo] = [one.info for one in root.schema.indexes.values()]
+    rules += root.constraints()
+    if any(rule.kind in WITH_OPTIONS for rule in rules):
         return 4
     plain = all(rule.entity == NODE and rule.kind in (LABEL, RANGE, UNIQUE) for rule in rules)
     return 2 if plain else 3
@@ -573,7 +575,7 @@ class _Loader:
         root = self.root
         indexes = {
             info.name: build_index(root, info, saved)
-            if fills_indexes or info.kind in (RANGE, UNIQUE)
+            if fills_indexes or info.kind in ORDERED
             else Index(info)
             for info in self.indexes
         }

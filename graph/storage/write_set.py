@@ -47,7 +47,7 @@ from rayft.graph.storage.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.projections import CatalogChange
-from rayft.graph.storage.schema import LOOKUP, SEARCHED, ConstraintSpec, IndexSpec
+from rayft.graph.storage.schema import LOOKUP, SEARCHED, TTL, ConstraintSpec, IndexSpec
 from rayft.graph.storage.triggers import TriggerChange
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -430,7 +430,7 @@ class WriteSet:
         self._append(DeleteRelationships(rows), rows)
 
     def create_index(self, spec: IndexSpec, if_not_exists: bool = False) -> None:
-        label = () if spec.kind == LOOKUP else (spec.label,)
+        label = () if spec.kind in (LOOKUP, TTL) else (spec.label,)
         names = (*label, *spec.more_labels, *spec.properties, spec.resolved_name())
         self._append_schema(CreateIndex(spec, if_not_exists), names)
 

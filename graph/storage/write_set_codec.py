@@ -10,7 +10,7 @@ maximum; booleans and validity are packed to bits. All numbers are little-endian
 may add operations and column forms under new tags; an unknown tag or version is refused, never
 guessed. So it was with indexes and constraints: what the first servers did not know of them (those
 on relationships, text indexes, constraints other than uniqueness) stands under tags of its own, and
-all that they did know is written as they wrote it. Vector and full-text indexes have a third tag.
+all that they did know is written as they wrote it. Indexes with options have a third tag.
 What is for the change log, the graph catalog or triggers follows the operations, under more tags.
 
 The change of one entity has the bytes of an operation with one row, and is read back as a change.
@@ -47,8 +47,8 @@ from rayft.graph.storage.schema import (
     LABEL,
     NODE,
     RANGE,
-    SEARCHED,
     UNIQUE,
+    WITH_OPTIONS,
     ConstraintSpec,
     IndexSpec,
     Options,
@@ -246,7 +246,7 @@ def _write_operation(out: bytearray, op: Operation) -> None:
         _write_names(out, spec.properties)
         if isinstance(spec, ConstraintSpec) and _needs_newer_tags(spec):
             out += _encoded_name(spec.type)
-        elif isinstance(spec, IndexSpec) and spec.kind in SEARCHED:
+        elif isinstance(spec, IndexSpec) and spec.kind in WITH_OPTIONS:
             _write_names(out, spec.more_labels)
             write_options(out, spec.options)
     else:
@@ -262,7 +262,7 @@ def write_options(out: bytearray, options: Options) -> None:
 
 
 def _tag(op: Operation) -> int:
-    if isinstance(op, CreateIndex) and op.spec.kind in SEARCHED:
+    if isinstance(op, CreateIndex) and op.spec.kind in WITH_OPTIONS:
         return _SEARCHED_INDEX
     if isinstance(op, CreateIndex) and _needs_newer_tags(op.spec):
         return _LATER_INDEX

@@ -67,6 +67,8 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     key_scope: int = 0  # the earlier number under which its idempotency keys still count
     # Of any database: its option nestedProperties; None leaves that to the servers' flag.
     nested_properties: bool | None = None
+    # While time to live runs in its graph: the period and the first run (``graph/storage/ttl.py``).
+    ttl_runs: tuple[int, int] | None = None
 
     @property
     def is_branch(self) -> bool:
@@ -117,7 +119,7 @@ class Directory:
     the operator removes the option ``fallback`` (``changes.py``).
     """
 
-    __slots__ = ("_branches", "_by_name", "_by_number", "inherited", "next_number")
+    __slots__ = ("_branches", "_by_name", "_by_number", "_expiring", "inherited", "next_number")
 
     def __init__(
         self,
@@ -135,6 +137,7 @@ class Directory:
         self.next_number = next_number
         self.inherited = inherited
         self._branches: list[DatabaseRecord] | None = None
+        self._expiring: list[DatabaseRecord] | None = None
 
     def __len__(self) -> int:
         return sum(map(len, self._by_number.values()))
@@ -163,6 +166,13 @@ class Directory:
         if self._branches is None:
             self._branches = [record for record in self if record.parent is not None]
         return self._branches
+
+    @property
+    def expiring(self) -> Sequence[DatabaseRecord]:
+        """The databases in which time to live runs."""
+        if self._expiring is None:
+            self._expiring = [record for record in self if record.ttl_runs is not None]
+        return self._expiring
 
     def branches_of(self, parent: DatabaseRecord) -> list[DatabaseRecord]:
         return [record for record in self.branches if record.parent == parent.number]

@@ -51,6 +51,7 @@ from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
+from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.schema import IndexInfo
@@ -517,13 +518,21 @@ class Databases:
         database.set_changed()
         if database.parent is not None:
             database.parent.note_branch_ids(root)
-        self._describe(database, root.database, root.changes.mode)
+        self.describe(database, root)
 
-    def _describe(self, database: Database, uuid: str, capture: str) -> None:
-        """Repeat these two in the directory, so that SHOW DATABASES need not open any graph."""
+    def describe(self, database: Database, root: Root) -> None:
+        """Repeat in the directory what must be known of a graph without opening it."""
+        schedule, ttl_runs = ttl.schedule_of(root.schema), None
+        if schedule is not None and not schedule.is_stopped:
+            ttl_runs = schedule.period_seconds, schedule.first_run
+        self._describe(database, root.database, root.changes.mode, ttl_runs)
+
+    def _describe(
+        self, database: Database, uuid: str, capture: str, ttl_runs: tuple[int, int] | None
+    ) -> None:
         record = database.record
-        if uuid != record.uuid or capture != record.capture:
-            record = structs.replace(record, uuid=uuid, capture=capture)
+        if uuid != record.uuid or capture != record.capture or ttl_runs != record.ttl_runs:
+            record = structs.replace(record, uuid=uuid, capture=capture, ttl_runs=ttl_runs)
             database.record = record
             self.directory = self.directory.changed(DirectoryChange((record,)))
 
@@ -555,7 +564,7 @@ class Databases:
 
     def take_over(self, database: Database, other: Database, pasts: Pasts) -> None:
         """Give a database the graphs and the past of ``other``, which has applied the same log."""
-        self._describe(database, other.record.uuid, other.record.capture)
+        self._describe(database, other.record.uuid, other.record.capture, other.record.ttl_runs)
         for own, theirs in ((database.base, other.base), (database, other)):
             if own is not None and theirs is not None:
                 root = theirs.committed() or theirs.head
@@ -620,13 +629,15 @@ class Databases:
         for record in change.stored:
             database = self._by_number.get(record.number)
             if database is None:
-                database = self._add(record)
+                database = self._add(structs.replace(record, ttl_runs=None))
                 try:
                     self._fork(database, origin())
                 except DamageError:
                     self.suspend(database)
             now = database.record  # a write may have been committed since the leader decided
-            database.record = structs.replace(record, uuid=now.uuid, capture=now.capture)
+            database.record = structs.replace(
+                record, uuid=now.uuid, capture=now.capture, ttl_runs=now.ttl_runs
+            )
             stored.append(database.record)
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
         self._set_directory(directory, change.dropped)
@@ -647,6 +658,7 @@ class Databases:
                 root = (origin or branch.parent.view()).fork()
                 root.changes = ChangeLog()  # those are the parent's
                 root.triggers = branch.parent.view().triggers.definitions_only()
+                ttl.stop(root)  # or a branch from the past would lose what it was made to get back
                 database.reset(database.record, root)
                 database.view()
             # A leader also counts a batch that has changed nothing, which followers do not see.

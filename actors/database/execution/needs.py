@@ -33,8 +33,8 @@ _P: Final = PrivilegeAction
 # A right or privilege, and the procedure or function that needs it; empty for the statement itself.
 Demand: TypeAlias = tuple[Right | PrivilegeAction, str]
 
-# These give out data without the engine's filter, so nothing may be hidden from their user.
-RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES})
+# These reach data without the engine's filter, so nothing may be hidden from their user.
+RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES, _P.TTL_MANAGEMENT})
 
 # Before a request's database is known, a right or privilege in a database means only that the user
 # must have some privilege.
@@ -185,6 +185,7 @@ _RIGHTS: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
 # The procedures that need other privileges than their right says. SHOW is a procedure, too.
 _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     **dict.fromkeys(("db.cdc.query", "rayft.changes.records"), (_P.READ_CHANGES,)),
+    "@show ttl": (_P.TTL_MANAGEMENT,),
     "db.createIndex": (_P.CREATE_INDEX,),
     "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
     "db.createUniquePropertyConstraint": (_P.CREATE_CONSTRAINT,),
@@ -216,6 +217,8 @@ def rights_for(prepared: Prepared) -> tuple[Demand, ...]:
         return _KINDS["read"]
     if prepared.kind == "schema":
         command = prepared.schema_command
+        if command.target == "ttl":
+            return ((_P.TTL_MANAGEMENT, ""),)
         return ((_SCHEMA.get((command.action, command.target), Right.SCHEMA), ""),)
     shape = prepared.shape
     if not (shape.analysed.calls or shape.analysed.functions):

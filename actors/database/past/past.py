@@ -28,6 +28,7 @@ from rayft.actors.database.past.journal import (
 from rayft.actors.database.past.shelf import FIRST_NUMBER, Shelf
 from rayft.actors.database.storage.checkpoint import StoredGraph
 from rayft.actors.database.storage.roots import StoredRoot
+from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.store import Root
@@ -81,6 +82,8 @@ def reset_root(earlier: Root, present: Root) -> Root:
     root = earlier.fork()
     root.skip_ids_of(present)
     root.projections, root.triggers = present.projections, present.triggers.definitions_only()
+    if not ttl.is_running(present.schema):
+        ttl.stop(root)
     return root
 
 

@@ -139,6 +139,7 @@ def storage_info(
         ("waiting_queries", scheduler.waiting),
         ("waiting_writes", machine.writer.waiting_count),
         *fleet.storage_items(),
+        *machine.expiry.storage_items(),
     ]
     refused = machine.room.refused_writes()
     texts = {"refused_writes": refused, "refusal": refusal_text(refused), "health": machine.health}

@@ -69,6 +69,7 @@ from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.actors.raft.ready import Role, SoftState
 from rayft.graph.branches.sharing import index_from, unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set_codec import decode as decode_write_set
@@ -338,6 +339,7 @@ class Replica:
                     lend = unfilled_index if number < 0 else partial(index_from, parent.head)
                     database.reset(database.record, self.restore_parts.branch(top, lend))
                     parent.note_branch_ids(database.view())
+                self.databases.describe(branch, branch.view())
         if parent.ids is not None:  # the leader has held all writes for this entry
             parent.ids.skip_to(*parent.branch_ids)
         for record in branches.change.stored:
@@ -623,6 +625,13 @@ def _by_number(write_sets: Sequence[bytes], numbers: Iterable[int]) -> dict[int,
 def _adopted(root: Root, database: Database) -> Root:
     """Give a backup's graph the UUID and the change log that it is to have in a database."""
     head = database.head
+    # Whoever has stopped the expiry, to get expired data back, must not lose it again at once.
+    if (
+        (schedule := ttl.schedule_of(head.schema))
+        and schedule.is_stopped
+        and not head.changes.following
+    ):
+        ttl.stop(root)
     root.changes = head.changes.restored(root.changes)
     root.database = head.database and (root.database or head.database)
     return root

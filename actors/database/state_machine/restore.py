@@ -75,6 +75,7 @@ from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.schema import SEARCHED
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.ttl import schedule_of
 
 __all__ = ["Restorer"]
 
@@ -301,6 +302,8 @@ class Restorer:
             change = self._branches(upload.database, upload.asked, found.database)
             if is_lost := _is_lost(upload.database):
                 self._require(formats.REPAIR, "A restore of a damaged database")
+            if schedule_of(found.schema) is not None:
+                self._require(formats.TIME_TO_LIVE, "A backup with time to live")
             if not upload.asked.follows:  # a standby takes all that its source has
                 upload.database.check_size(found)
             if any(index.kind in SEARCHED for index in found.indexes()):

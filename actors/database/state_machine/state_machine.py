@@ -33,6 +33,7 @@ from rayft.actors.database.state_machine.commands import CommandQueue
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.database.state_machine.expiry import Expiry
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_archiving import LogArchiving
 from rayft.actors.database.state_machine.log_commands import DigestAsked
@@ -71,6 +72,7 @@ class StateMachine:
         self.reading = Reading(replica, executor, host)
         self.writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(replica, executor, self.writer)
+        self.expiry = Expiry(replica, executor, self.own_writes, self.writer.long_writes)
         self._restorer = Restorer(replica, executor, self.writer, host)
         self.commands = CommandQueue(replica, executor, self.writer, self._restorer, host)
         self.archiving = LogArchiving(replica, executor, self.writer, host)
@@ -244,6 +246,7 @@ class StateMachine:
         """
         self._restorer.turn()
         self.commands.turn()
+        self.expiry.turn()
         return self.writer.turn()
 
     def sweep(self, now: float) -> None:
@@ -254,6 +257,7 @@ class StateMachine:
         self._raise_format()
         self._restorer.sweep(now)
         self.commands.sweep()
+        self.expiry.sweep(now)
         self._compare_digests()
         self._look_at_room()
         self.executor.transactions.sweep(now)

@@ -24,6 +24,7 @@ from rayft.actors.database.state_machine.log_commands import UsersChanged
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 
 __all__ = ["identity", "shown_users", "users_change"]
@@ -62,6 +63,9 @@ def users_change(
         formats.require(formats.ROLES, replica.format, "Roles, privileges and home databases")
     if any(role.former_names for role in decided.roles):
         formats.require(formats.IDENTITIES, replica.format, "The new name of a role")
+    added = {privilege.action for role in decided.roles for privilege in role.added}
+    if PrivilegeAction.TTL_MANAGEMENT in added:
+        formats.require(formats.TIME_TO_LIVE, replica.format, "The privilege TTL MANAGEMENT")
     if is_dry_run:
         return b""
     return log_commands.encode_users(UsersChanged(decided, transaction_id(context)))

@@ -52,7 +52,7 @@ _queries: dict[str, UseClauses | None] = {}
 # A text in lower case that lacks this has no SHOW TRANSACTIONS or SHOW DATABASES.
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
 # A query in lower case that lacks this neither changes the schema nor commits by itself.
-_MAY_NEED_ITS_OWN: Final = re.compile(r"index|constraint|schema|transactions|periodic|\\u")
+_MAY_NEED_ITS_OWN: Final = re.compile(r"index|constraint|ttl|schema|transactions|periodic|\\u")
 _SCHEMA_PROCEDURE: Final = re.compile(r"(apoc\.)?schema\.assert|db\.index\.\w+\.(create|drop)\w*")
 
 

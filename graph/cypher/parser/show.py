@@ -11,7 +11,7 @@
     SHOW SETTING[S] [name, ...]                                              Neo4j
     SHOW INDEX INFO, CONSTRAINT INFO, STORAGE INFO, RAFT INFO, VERSION       Memgraph
     SHOW SCHEMA INFO, NODE_LABELS INFO, EDGE_TYPES INFO, CONFIG, TRIGGERS    Memgraph
-    SHOW SERVERS    SHOW INSTANCES    SHOW TRANSACTION OUTCOME               ours, and Memgraph's
+    SHOW SERVERS    SHOW INSTANCES    SHOW TRANSACTION OUTCOME    SHOW TTL   ours, and Memgraph's
     ... [YIELD ... [ORDER BY ...] [SKIP ...] [LIMIT ...]] [WHERE ...] [RETURN ...]
 
 A command with YIELD can be a clause among others (``read_show_clause``).
@@ -87,6 +87,7 @@ _SHOWN: Final = {
     "TRANSACTION OUTCOME": "transaction outcome",
     "TRANSACTION": "transactions",
     "TRANSACTIONS": "transactions",
+    "TTL": "ttl",
     "USERS": "users",
     "VECTOR INDEX INFO": "vector index info",
     "VERSION": "version",

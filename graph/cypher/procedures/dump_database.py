@@ -7,7 +7,9 @@ from typing import Any, Final
 
 from rayft.graph.cypher.graph_script import GraphScript
 from rayft.graph.cypher.procedures.procedures import Call
+from rayft.graph.cypher.procedures.ttl_commands import ttl_statements
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.ttl import is_running
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
 __all__ = ["dump_database"]
@@ -29,6 +31,10 @@ def dump_database(call: Call, schema: list[str]) -> Iterator[Chunk]:
 def _statements(call: Call, schema: list[str]) -> Iterator[str]:
     root: GraphReads = call.root
     script = GraphScript()
+    # A schedule that runs comes last, and one that is stopped first, so that nothing expires
+    # while the statements are executed.
+    ttl, runs = ttl_statements(root.schema), is_running(root.schema)
+    yield from () if runs else ttl
     yield from script.begin()
     for ids in _pages(call, root.scan_nodes):
         for node in root.nodes(ids):
@@ -37,6 +43,7 @@ def _statements(call: Call, schema: list[str]) -> Iterator[str]:
         for found in root.relationships(ids):
             yield from script.relationship(found.start, found.end, found.type, found.properties)
     yield from script.finish(schema)
+    yield from ttl if runs else ()
 
 
 def _pages(call: Call, scan: Any) -> Iterator[Any]:

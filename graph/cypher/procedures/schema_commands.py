@@ -35,6 +35,7 @@ from rayft.graph.storage.schema import (
     Schema,
     shown,
 )
+from rayft.graph.storage.ttl import INDEX_NAMES
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.schema_changes import index_in_the_way
 from rayft.graph.values.references import boxed
@@ -106,6 +107,11 @@ def _given_name(parameter: str, parameters: Mapping[str, Any]) -> str:
 
 def _name(command: SchemaCommand) -> str | None:
     assert not isinstance(command.name, Parameter), "its value has taken its place"
+    if command.name in INDEX_NAMES.values():
+        raise SchemaError(
+            f"The name {command.name!r} belongs to time to live. DISABLE TTL drops its indexes.",
+            code="Neo.ClientError.Statement.ArgumentError",
+        )
     return command.name
 
 

@@ -26,6 +26,7 @@ from rayft.graph.cypher.procedures.show_functions import (
     user_defined_functions,
 )
 from rayft.graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_info
+from rayft.graph.cypher.procedures.ttl_commands import SHOW_TTL, TTL_COLUMNS
 from rayft.graph.cypher.syntax import server_tables
 from rayft.graph.rights import Right
 from rayft.graph.storage.base.nested_values import dotted, path_keys
@@ -142,6 +143,7 @@ SHOW_COLUMNS: dict[str, tuple[str, ...]] = {
     ),
     "config": ("name", "default_value", "current_value", "description"),
     "triggers": ("trigger name", "statement", "event type", "phase", "owner"),
+    "ttl": TTL_COLUMNS,
     "schema info": ("schema",),
     "node labels": ("node labels",),
     "edge types": ("edge types",),
@@ -211,6 +213,8 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
         columns = SHOW_COLUMNS[what]
         if what == "schema info":
             return Procedure("@show schema info", (), (("schema", "string"),), compute=schema_info)
+        if what == "ttl":
+            return SHOW_TTL
         if what == "dump":
             return Procedure("@show dump", (), (("QUERY", "string"),), compute=_dump)
 

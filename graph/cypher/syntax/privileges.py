@@ -83,6 +83,7 @@ class PrivilegeAction(StrEnum):
     READ_CHANGES = "read_changes"
     BACKUP = "backup"
     BRANCH = "branch"
+    TTL_MANAGEMENT = "ttl"
 
     LOAD = "load"
 
@@ -224,6 +225,8 @@ DEFINITIONS: Final[Mapping[PrivilegeAction, Definition]] = {
     _P.READ_CHANGES: _database("READ CHANGES"),
     _P.BACKUP: _database("BACKUP"),
     _P.BRANCH: _database("BRANCH"),
+    # It deletes data, so it is not among ALL DATABASE PRIVILEGES, which do not allow that.
+    _P.TTL_MANAGEMENT: _database("TTL MANAGEMENT", _P.ALL_DBMS, "TTL"),
     _P.LOAD: Definition(Scope.DATA, "LOAD"),
     _P.ALL_DBMS: _dbms("ALL DBMS PRIVILEGES", None, "ALL [PRIVILEGES]"),
     _P.ROLE_MANAGEMENT: _dbms("ROLE MANAGEMENT"),

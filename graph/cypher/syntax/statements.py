@@ -42,11 +42,11 @@ class Query:
 
 @dataclass(frozen=True, slots=True)
 class SchemaCommand:
-    """CREATE or DROP of an index or of a constraint.
+    """CREATE or DROP of an index or of a constraint, or a command for time to live.
 
     ``action``: ``create`` or ``drop``; ``target``: ``index`` or ``constraint``; ``kind``: as in
     ``graph.storage.schema``, or ``EVERY``. ``name`` may be given (Neo4j), also by a parameter, or
-    label and properties (Memgraph), or both.
+    label and properties (Memgraph), or both. The target ``ttl`` also has the action ``stop``.
     """
 
     action: str

@@ -35,7 +35,7 @@ from rayft.graph.storage.index.ranges import RangeIndex
 from rayft.graph.storage.legacy.adjacency import adopt_sides, list_sides, open_sides, write_sides
 from rayft.graph.storage.legacy.cells import open_arrays, write_arrays
 from rayft.graph.storage.projections import catalog_parts, with_catalog_part
-from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo, Schema
+from rayft.graph.storage.schema import ORDERED, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.stored.cells import adopt_cells, arrays_of, open_cells, write_cells
@@ -196,7 +196,7 @@ def _open(top: Directory, version: int, saved: Saved | None, lend: Lender | None
 
 
 def _index(root: Root, info: IndexInfo, saved: Saved | None, lend: Lender | None) -> Index:
-    must_fill = info.kind not in (RANGE, UNIQUE) and info.properties
+    must_fill = info.kind not in ORDERED and info.properties
     lent = lend(root, info) if lend is not None and must_fill else None
     return build_index(root, info, saved, hurried=True) if lent is None else lent
 

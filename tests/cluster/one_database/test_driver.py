@@ -418,6 +418,10 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
         "reader_queries",
         "queries_run_by_readers",
         "readers_lost",
+        "ttl_nodes_deleted",
+        "ttl_relationships_deleted",
+        "ttl_failures",
+        "ttl_databases_expiring",
     }
     assert {(r["server id"], r["item"]) for r in records} == {
         (s, i) for s in SERVERS for i in items

@@ -69,6 +69,16 @@ _STORAGE = {
         "Databases that a standby does not follow, or that are more than a minute behind",
     ),
     "standby_lag_seconds": ("rayft_standby_lag_seconds", "The greatest lag of a followed database"),
+    "ttl_nodes_deleted": ("rayft_ttl_nodes_deleted", "Expired nodes that the server has deleted"),
+    "ttl_relationships_deleted": (
+        "rayft_ttl_relationships_deleted",
+        "Relationships that the server has deleted because they or their nodes had expired",
+    ),
+    "ttl_failures": ("rayft_ttl_failures", "Failed attempts to delete expired data"),
+    "ttl_databases_expiring": (
+        "rayft_ttl_databases_expiring",
+        "Databases in which the server is deleting expired data, or is about to",
+    ),
     "readers_lost": ("rayft_readers_lost", "Readers that have died since the server started"),
 }
 

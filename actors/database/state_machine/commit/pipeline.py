@@ -33,6 +33,7 @@ from rayft.graph.errors import LimitError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.ttl import writes_schedule
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
@@ -251,6 +252,8 @@ def check_format(write_set: WriteSet, format: int) -> None:
         formats.require(formats.SEARCHED_INDEXES, format, "Vector and full-text indexes")
     if format < formats.PROJECTIONS and write_set.projections:
         formats.require(formats.PROJECTIONS, format, "Projections")
+    if format < formats.TIME_TO_LIVE and writes_schedule(write_set):
+        formats.require(formats.TIME_TO_LIVE, format, "Time to live")
 
 
 def check_size(size: int) -> None:

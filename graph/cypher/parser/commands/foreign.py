@@ -44,6 +44,19 @@ def _analyze(reader: Reader) -> Action:
     return NoEffect(("label", "property", "num estimation nodes", "num groups", "avg group size"))
 
 
+def _global_edge_index(reader: Reader) -> Action:
+    """Accept the index that Memgraph makes for time to live. ENABLE TTL has its own here."""
+    parser = reader.parser
+    if all(map(parser.accept, ("ON", ":", "("))) and parser.any_name("a property key") == "ttl":
+        parser.expect(")")
+        return NoEffect((), ())
+    raise UnquotedError(
+        "Indexes on relationships have a type: write CREATE EDGE INDEX ON :TYPE(property). Nothing "
+        "was changed.",
+        code=_ARGUMENT_ERROR,
+    )
+
+
 _LEVEL: Final = "SET GLOBAL|SESSION|NEXT TRANSACTION ISOLATION LEVEL"
 _STREAM_COLUMNS: Final = (
     "name",
@@ -126,17 +139,10 @@ FOREIGN_FORMS: Final = (
         "Settings are flags of memgraph_ha, and SHOW SETTINGS shows them.",
         "SET|SHOW DATABASE SETTING|SETTINGS",
     ),
-    *_refused(
-        "Indexes on relationships have a type: write CREATE EDGE INDEX ON :TYPE(property).",
-        "CREATE GLOBAL EDGE INDEX",
-    ),
+    Form("CREATE GLOBAL EDGE INDEX", _global_edge_index),
     *_refused(
         "There are no descriptions of labels and properties. They can be nodes of their own.",
         "SET|DELETE|SHOW DESCRIPTION|DESCRIPTIONS",
-    ),
-    *_refused(
-        "Nothing expires by itself. A program that runs now and then can delete what is old.",
-        "ENABLE|DISABLE|STOP TTL",
     ),
     *_refused(
         "There are no licences, and the address /metrics of each server has its measurements.",

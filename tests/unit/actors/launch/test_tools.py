@@ -115,7 +115,7 @@ def test_what_tools_ask(driver: neo4j.Driver, query: str, columns: str) -> None:
             "SHOW CURRENT GRAPH TYPE",
             "Neo.ClientError.Statement.UnsupportedAdministrationCommand",
         ),
-        ("ENABLE TTL EVERY '1h'", "Neo.ClientError.Statement.ArgumentError"),
+        ("CREATE GLOBAL EDGE INDEX ON :(since)", "Neo.ClientError.Statement.ArgumentError"),
         ("FREE MEMORY now", "Neo.ClientError.Statement.SyntaxError"),
     ],
 )

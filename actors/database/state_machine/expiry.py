@@ -1,0 +1,244 @@
+"""Time to live on the leader: it deletes what has expired, in small transactions of its own.
+
+A *run* deletes all that had expired by the last time in a database's schedule. That is a function
+of the clock and the graph, so no progress is recorded, and a new leader finds what is left. The
+directory repeats each schedule, so no graph is opened before its run is due.
+
+The indexes of the head (``graph/storage/ttl.py``) only propose entities. The statement looks at
+each ``ttl`` again when it is executed, after any transaction that holds the entity's lock.
+
+Databases take turns, one transaction at a time, so clients' writes wait for one at most.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import filterfalse, islice
+from math import inf
+
+import numpy as np
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.isolation.key_set import KeySet
+from rayft.actors.database.rpc.requests import Begin, Statement
+from rayft.actors.database.state_machine.commit.long_writes import LongWrites
+from rayft.actors.database.state_machine.own_writes import OwnWrites, Then
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.bolt.packer import Packer
+from rayft.graph.engine import Result
+from rayft.graph.errors import GraphError
+from rayft.graph.storage import ttl
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.conflict_keys import conflict_keys
+
+__all__ = ["Expiry"]
+
+# One transaction deletes so many expired entities, and so many relationships of expired nodes. A
+# *hub*, which has more, loses its relationships first.
+ENTITIES_MAX = 1_000
+ATTACHED_MAX = 10_000
+# Other databases go on when a transaction has taken so long, as one that waits for a lock does.
+PATIENCE_SECONDS = 1.0
+# Databases without expired entities that are looked at in a row. Each may have to be opened.
+LOOKS_MAX = 32
+# A run ends after so many failures. After one that had any, the next begins after a pause.
+FAILURES_MAX = 200
+RETRY_SECONDS = 10.0
+
+# Captured changes show this, so that their readers can tell an expiry from a client's deletion.
+_METADATA = Packer().pack({"rayft.ttl": True})
+_EXPIRED = f"x.ttl < CASE WHEN x.ttl < {ttl.MICROSECONDS_MIN} THEN $ms ELSE $ms * 1000 END"
+_NODES = f"UNWIND $ids AS i MATCH (x) WHERE id(x) = i AND x:TTL AND {_EXPIRED}"
+_DELETE_ATTACHED = f"{_NODES} MATCH (x)-[r]-() WITH r LIMIT $limit DELETE r"
+_DELETE = {
+    NODE: f"{_NODES} DETACH DELETE x",
+    RELATIONSHIP: f"UNWIND $ids AS i MATCH ()-[x]->() WHERE id(x) = i AND {_EXPIRED} DELETE x",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class _Batch:
+    """The entities of one transaction; or a hub, of which it deletes some relationships."""
+
+    entity: str
+    ids: list[int]
+    is_hub: bool = False
+
+
+@dataclass(slots=True)
+class _Run:
+    """How far this leader has come with what expires in one database before ``moment``."""
+
+    moment: int  # in seconds since 1970
+    # A failure halves the batch until one entity is left, which is then passed over. So an entity
+    # whose deletion a trigger refuses keeps no others from expiring.
+    size: int
+    refused: dict[str, set[int]] = field(default_factory=lambda: {NODE: set(), RELATIONSHIP: set()})
+    entity: str = NODE  # the kind of the last batch
+    failures: int = 0
+    error: str = ""
+
+    def next_batch(self, root: Root) -> _Batch | None:
+        """Choose from the indexes; nodes and relationships in turn, so that neither starves."""
+        for entity in (RELATIONSHIP, NODE) if self.entity == NODE else (NODE, RELATIONSHIP):
+            found = ttl.expired(root, entity, self.moment)
+            if ids := list(
+                islice(filterfalse(self.refused[entity].__contains__, found), self.size)
+            ):
+                self.entity, count = entity, len(ids)
+                if entity == NODE:
+                    attached = root.degree(np.array(ids, dtype=np.int64), "both").cumsum()
+                    count = int(attached.searchsorted(ATTACHED_MAX, "right"))
+                return _Batch(entity, ids[: count or 1], is_hub=not count)
+        return None
+
+
+@dataclass(frozen=True, slots=True)
+class _Ended:
+    """What a database's last run has found, which spares an idle one most later runs."""
+
+    moment: int = 0
+    retry_at: float = inf  # by the server's clock, if the run had failures
+    version: int = -1  # of the database
+    next_expiry: float = 0.0  # in that version, in seconds since 1970
+
+    def is_due(self, database: Database, moment: int, now: float) -> bool:
+        if self.retry_at < inf:
+            return now >= self.retry_at
+        may_have_work = database.version != self.version or self.next_expiry < moment
+        return moment not in (0, self.moment) and may_have_work
+
+
+class Expiry:
+    """Runs the schedules of all databases. It belongs to the state machine's thread."""
+
+    def __init__(
+        self, replica: Replica, executor: Executor, own_writes: OwnWrites, long_writes: LongWrites
+    ) -> None:
+        self._replica = replica
+        self._executor = executor
+        self._own_writes = own_writes
+        self._long_writes = long_writes
+        self._clock = executor.runtime.clock
+        self._waiting: dict[Database, _Run] = {}  # in the order of their turns
+        self._writing: dict[Database, tuple[float, Then]] = {}  # with the time of the start
+        self._ended: dict[Database, _Ended] = {}
+        self._nodes_deleted = self._relationships_deleted = self._failures = 0
+
+    def storage_items(self) -> list[tuple[str, int]]:
+        """The items of SHOW STORAGE INFO, about all databases. Any thread may ask."""
+        return [
+            ("ttl_nodes_deleted", self._nodes_deleted),
+            ("ttl_relationships_deleted", self._relationships_deleted),
+            ("ttl_failures", self._failures),
+            ("ttl_databases_expiring", len(self._waiting) + len(self._writing)),
+        ]
+
+    def sweep(self, now: float) -> None:
+        """Begin the runs that are due."""
+        databases, time_of_day = self._replica.databases, self._executor.runtime.time_of_day()
+        ended, self._ended = self._ended, {}
+        if not self._replica.leading_term:
+            self._waiting.clear()
+            return
+        for record in databases.directory.expiring:
+            database = databases.get(record.number)
+            if database is not None and record.ttl_runs is not None:
+                moment = ttl.last_run(*record.ttl_runs, time_of_day)
+                last = self._ended[database] = ended.get(database) or _Ended()
+                if last.is_due(database, moment, now) and database not in self._writing:
+                    self._waiting.setdefault(database, _Run(moment, ENTITIES_MAX))
+        self._go_on()
+
+    def turn(self) -> None:
+        """Abort the transactions that STOP TTL has overtaken. Call it before the writer's turn."""
+        for database, (_, then) in self._writing.items():
+            if _has_stopped(database):
+                self._own_writes.terminate(then)
+
+    def _go_on(self) -> None:
+        """Start the next database's transaction, unless one was started a moment ago."""
+        for database in list(islice(self._waiting, LOOKS_MAX)):
+            since = self._clock() - PATIENCE_SECONDS
+            if any(started > since for started, _ in self._writing.values()):
+                return
+            run = self._waiting.pop(database)
+            try:
+                if _may_expire(database):
+                    self._take_turn(database, run)
+            except GraphError as error:  # a damaged graph stops no other one
+                self._count_failure(run, error)
+                self._end(database, run)
+
+    def _take_turn(self, database: Database, run: _Run) -> None:
+        batch = run.next_batch(database.head) if run.failures < FAILURES_MAX else None
+        if batch is None:
+            self._end(database, run)
+        elif batch.is_hub and self._may_be_prolonged(database, batch.ids[0]):
+            self._waiting[database] = run
+        else:
+            self._start(database, run, batch)
+
+    def _may_be_prolonged(self, database: Database, hub: int) -> bool:
+        """Whether a write of a hub may be under way. Deleting its relationships would not wait."""
+        deletion = WriteSet()
+        deletion.delete_node(hub)
+        with database.locks.mutex:
+            is_locked = database.locks.block_autocommit(KeySet(conflict_keys(deletion)))
+        return is_locked or bool(self._long_writes.of(database))
+
+    def _start(self, database: Database, run: _Run, batch: _Batch) -> None:
+        query = _DELETE_ATTACHED if batch.is_hub else _DELETE[batch.entity]
+        request = Begin(statement=Statement(query), metadata=_METADATA)
+        parameters = {"ids": batch.ids, "ms": run.moment * 1_000, "limit": ATTACHED_MAX}
+        then = partial(self._written, database, run, batch)
+        self._writing[database] = self._clock(), then
+        self._own_writes.start(database, request, parameters, then)
+
+    def _written(
+        self, database: Database, run: _Run, batch: _Batch, outcome: Result | GraphError | None
+    ) -> None:
+        del self._writing[database]
+        if outcome is None:  # the next sweep begins anew, if this server still leads
+            return
+        if isinstance(outcome, Result):
+            assert outcome.counters is not None, "the statement writes"
+            self._nodes_deleted += outcome.counters.nodes_deleted
+            self._relationships_deleted += outcome.counters.relationships_deleted
+            run.size = min(2 * run.size, ENTITIES_MAX)
+        elif not _has_stopped(database):
+            self._count_failure(run, outcome)
+            run.size = max(len(batch.ids) // 2, 1)
+            if len(batch.ids) == 1:
+                run.refused[batch.entity].update(batch.ids)
+        self._waiting[database] = run
+        self._go_on()
+
+    def _count_failure(self, run: _Run, error: GraphError) -> None:
+        self._failures += 1
+        run.failures, run.error = run.failures + 1, error.message
+
+    def _end(self, database: Database, run: _Run) -> None:
+        if run.error:
+            log.warning("expired data was not deleted", database=database.name, error=run.error)
+            ended = _Ended(run.moment, self._clock() + RETRY_SECONDS)
+        else:  # the head may have writes that will be undone
+            version = database.version if database.version == database.view_version else -1
+            ended = _Ended(run.moment, inf, version, ttl.next_expiry(database.head))
+        self._ended[database] = ended
+
+
+def _has_stopped(database: Database) -> bool:
+    return database.is_open and not _may_expire(database)
+
+
+def _may_expire(database: Database) -> bool:
+    """Whether time to live runs in a database's head, and the database takes writes."""
+    if not database.is_available or database.record.read_only:
+        return False
+    return ttl.is_running(database.head.schema) and not database.head.changes.following

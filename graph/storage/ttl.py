@@ -1,0 +1,126 @@
+"""Time to live in a graph: its schedule, and the indexes that find what has expired.
+
+A node with the label ``TTL``, or a relationship of any type, expires at the time in its property
+``ttl``. Two range indexes of the kind ``ttl`` order them by it. The schedule is the options of the
+first one, so it goes wherever the schema goes: into the log, checkpoints, backups and the past.
+Queries neither use nor list these indexes, and no statement about indexes can drop them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import asdict, dataclass, replace
+from itertools import chain
+from math import inf
+from typing import Any, Final
+
+from rayft.graph.storage.index.ranges import RangeShape
+from rayft.graph.storage.schema import ANY_TYPE, NODE, RELATIONSHIP, TTL, IndexSpec, Schema
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import CreateIndex, WriteSet
+
+__all__ = [
+    "INDEX_NAMES",
+    "MICROSECONDS_MIN",
+    "Schedule",
+    "expired",
+    "is_running",
+    "last_run",
+    "next_expiry",
+    "schedule_of",
+    "stop",
+    "write_schedule",
+    "writes_schedule",
+]
+
+INDEX_NAMES: Final = {NODE: "@ttl of nodes", RELATIONSHIP: "@ttl of relationships"}
+# A ``ttl`` counts microseconds since 1970, as Memgraph's ``timestamp()`` does. Ours counts
+# milliseconds, and a deadline made from it must not pass for one in January 1970. So a number below
+# this one, which is September 2001 in microseconds, counts milliseconds.
+MICROSECONDS_MIN: Final = 10**15
+
+_BELOW: Final = RangeShape(high=True)
+_BETWEEN: Final = RangeShape(low=True, low_inclusive=True, high=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Schedule:
+    """When expired entities are deleted: at ``first_run``, and once in each period after it."""
+
+    period_seconds: int
+    first_run: int  # in seconds since 1970
+    at: str = ""  # the time of day that was asked for, if one was
+    is_stopped: bool = False
+
+    def next_run(self, now: float) -> int:
+        """The time of the first run after ``now``."""
+        last = last_run(self.period_seconds, self.first_run, now)
+        return last + self.period_seconds if last else self.first_run
+
+
+def last_run(period_seconds: int, first_run: int, now: float) -> int:
+    """The time of the last run that was due by ``now``, in seconds since 1970; 0 if none was."""
+    return int(now) - (int(now) - first_run) % period_seconds if now >= first_run else 0
+
+
+def schedule_of(schema: Schema) -> Schedule | None:
+    """A graph's schedule; None if time to live is disabled."""
+    index = schema.indexes.get(INDEX_NAMES[NODE])
+    if index is None:
+        return None
+    options: dict[str, Any] = dict(index.info.options)
+    return Schedule(**options)
+
+
+def is_running(schema: Schema) -> bool:
+    """Whether time to live is enabled, and not stopped."""
+    schedule = schedule_of(schema)
+    return schedule is not None and not schedule.is_stopped
+
+
+def write_schedule(schedule: Schedule | None) -> WriteSet:
+    """The write set that gives a graph a schedule, and the indexes if it lacks them.
+
+    None drops both.
+    """
+    write_set = WriteSet()
+    for entity, name in INDEX_NAMES.items():
+        if schedule is None:
+            write_set.drop_index(name, if_exists=True)
+        elif entity == NODE:
+            options = tuple(asdict(schedule).items())
+            write_set.create_index(IndexSpec("TTL", ("ttl",), TTL, name, options=options))
+        else:
+            write_set.create_index(IndexSpec(ANY_TYPE, ("ttl",), TTL, name, entity))
+    return write_set
+
+
+def writes_schedule(write_set: WriteSet) -> bool:
+    return any(type(step) is CreateIndex and step.spec.kind == TTL for step in write_set.steps)
+
+
+def stop(root: Root) -> None:
+    """Stop time to live in a root that nobody else uses yet, if it runs there."""
+    schedule = schedule_of(root.schema)
+    if schedule is not None and not schedule.is_stopped:
+        root.apply(write_schedule(replace(schedule, is_stopped=True)))
+
+
+def expired(root: Root, entity: str, moment: int) -> Iterator[int]:
+    """The nodes or relationships that expire before a moment, in seconds since 1970."""
+    index = root.schema.indexes[INDEX_NAMES[entity]].info
+    return chain(
+        root.index_walk(index, _BELOW, (moment * 1_000,)),
+        root.index_walk(index, _BETWEEN, (MICROSECONDS_MIN, moment * 1_000_000)),
+    )
+
+
+def next_expiry(root: Root) -> float:
+    """The earliest time at which an entity expires, in seconds since 1970; or infinity."""
+    times = [inf]
+    for name in INDEX_NAMES.values():
+        index = root.schema.indexes[name].info
+        for low, high, unit in ((-inf, MICROSECONDS_MIN, 10**3), (MICROSECONDS_MIN, inf, 10**6)):
+            if (first := next(root.index_walk(index, _BETWEEN, (low, high)), None)) is not None:
+                times.append(root.indexed_values(index, first)[0] / unit)
+    return min(times)

@@ -1,0 +1,73 @@
+"""Time to live as its users meet it: privileges, metrics, and a database in their own process."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+from bolt_cluster import BoltCluster
+
+import rayft
+from rayft.actors.base import formats
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.gateway.connections.metrics import Metrics
+from tests.gateway.running import eventually
+from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site
+
+COMMANDS = ("ENABLE TTL EVERY '1h'", "SHOW TTL", "STOP TTL", "DISABLE TTL")
+COUNT = "MATCH (n:TTL) RETURN count(n) AS count"
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[Site]:
+    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
+        patch.setattr(passwords, "_LOG_N", 4)
+        settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
+        yield Site(stack.enter_context(BoltCluster(3, settings)), stack, [])
+
+
+def test_it_needs_its_privilege_and_a_view_of_the_whole_graph(site: Site) -> None:
+    def codes(database: str = "shop") -> set[str]:
+        return {site.code("sam", command, database) for command in COMMANDS}
+
+    assert codes() == {FORBIDDEN}  # with ALL on the database and on its graph
+    site.ask("ada", "GRANT TTL MANAGEMENT ON DATABASE shop TO sam")
+    site.ask("ada", "GRANT ACCESS ON DATABASE bank TO sam")
+    assert (codes(), codes("bank")) == ({""}, {FORBIDDEN})
+    site.ask("ada", "DENY TRAVERSE ON GRAPH shop NODES Secret TO sam")
+    assert codes() == {FORBIDDEN}
+
+
+def test_the_privilege_waits_for_the_end_of_an_upgrade(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(formats, "TIME_TO_LIVE", formats.NEWEST + 1)
+    assert site.code("ada", "GRANT TTL ON DATABASE bank TO bea").endswith("DatabaseUnavailable")
+
+
+def test_the_leader_counts_what_it_deletes(site: Site) -> None:
+    site.ask("ada", "CREATE (:TTL {ttl: 1})-[:R]->(:TTL {ttl: 2})")
+    site.ask("ada", "ENABLE TTL")
+    eventually(lambda: site.ask("ada", COUNT) == [[0]], "the expiry")
+    leader = site.cluster.leader()
+    text = site.cluster.wait(Metrics(site.cluster.routers[leader]).text())
+    for name, value in (("nodes_deleted", 2), ("relationships_deleted", 1), ("failures", 0)):
+        assert f'rayft_ttl_{name}{{server="{leader}"}} {value}.0' in text
+
+
+def test_an_opened_database_catches_up_with_the_guides_example(tmp_path: Path) -> None:
+    page = (Path(__file__).parents[5] / "docs/guides/time-to-live.md").read_text()
+    with rayft.open(tmp_path) as db:
+        for statement in page.partition("```cypher\n")[2].partition("```")[0].splitlines():
+            db.query(statement).consume()
+        db.query("CREATE GLOBAL EDGE INDEX ON :(ttl)").consume()  # as in Memgraph's dumps
+        db.query("ENABLE TTL EVERY '1s'").consume()
+        db.query("CREATE (:TTL {ttl: timestamp() + 500})").consume()
+    with rayft.open(tmp_path) as db:
+        eventually(lambda: db.query(COUNT).data() == [{"count": 1}], "the expiry")
+        assert db.query("SHOW TTL YIELD state, nodes, relationships").data() == [
+            {"state": "enabled", "nodes": 1, "relationships": 1}
+        ]
