@@ -22,15 +22,25 @@ import numpy as np
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.entity_changes import (
     EntityChange,
+    LabelAdded,
     NewNode,
     NewRelationship,
     NodeDeleted,
+    NodeValue,
     RelationshipDeleted,
     RelationshipValue,
 )
 from rayft.graph.storage.index.ranges import complete_keys
 from rayft.graph.storage.reading.indexes import IndexReads
-from rayft.graph.storage.write_set import CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.schema import Schema
+from rayft.graph.storage.write_set import (
+    AddLabel,
+    CreateNodes,
+    CreateRelationships,
+    SetNodeProperty,
+    SetRelationshipProperty,
+    WriteSet,
+)
 from rayft.graph.storage.writes.constraints import unique_indexes
 from rayft.graph.storage.writes.entity_checks import claimed_keys
 from rayft.graph.storage.writes.outcome import outcome
@@ -43,6 +53,7 @@ __all__ = [
     "merged_at",
     "opposite",
     "opposites",
+    "rekeying_steps",
     "unique_keys",
 ]
 
@@ -108,6 +119,23 @@ def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
             parts.append(_UNIQUE | (hash(index.info.name) ^ hashes) & _ID_MASK)
     keys = distinct(np.concatenate(parts))
     return keys if len(keys) > SET_KEYS_MAX else set(keys.tolist())
+
+
+def rekeying_steps(schema: Schema, steps: Sequence[Any]) -> list[Any]:
+    """The steps that may give a unique key to an entity which they do not create."""
+    labels, keys, _, relationship_keys = schema.guarded
+    found = []
+    for step in steps:
+        kind = type(step)
+        if kind is NodeValue or kind is SetNodeProperty:
+            is_guarded = step.key in keys
+        elif kind is RelationshipValue or kind is SetRelationshipProperty:
+            is_guarded = step.key in relationship_keys
+        else:
+            is_guarded = (kind is LabelAdded or kind is AddLabel) and step.label in labels
+        if is_guarded:
+            found.append(step)
+    return found
 
 
 def _keys_of_changes(changes: Sequence[EntityChange], merged: Sequence[Any]) -> set[int]:

@@ -32,15 +32,17 @@ from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.engine import Engine, Prepared, Result, Transaction
 from rayft.graph.errors import ConflictError, GraphError, LimitError
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.entity_changes import NewNode, NewRelationship
+from rayft.graph.storage.entity_changes import ENTITY_CHANGES, NewNode, NewRelationship
 from rayft.graph.storage.store import IdAllocator, Root
-from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, WriteSet
+from rayft.graph.storage.write_set import Counters, CreateNodes, CreateRelationships, Step, WriteSet
 from rayft.graph.storage.writes.conflict_keys import (
     SET_KEYS_MAX,
     ConflictKeys,
     conflict_keys,
     merged_at,
+    rekeying_steps,
     unique_keys,
 )
 from rayft.graph.values.temporal.values import Moment
@@ -132,25 +134,47 @@ class Written(Struct):
     """The conflict keys and unique keys of what a transaction has written on ``root``."""
 
     root: Root
+    work: Transaction
     _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # of each statement
     _steps: int = 0
     _merged: int = 0
     _merged_nodes: KeySet | None = None  # the ids of the nodes that MERGE has created
+    # The ids of the nodes and relationships that the first ``_touched_steps`` steps have written.
+    _touched: KeySet | None = None
+    _touched_steps: int = 0
 
     def add_statement(self, whole: WriteSet) -> tuple[ConflictKeys, ConflictKeys]:
         """Add and return both kinds of keys of the steps that ``whole`` has gained."""
-        new = whole
+        new, start = whole, self._steps
         if self._steps:
             new = WriteSet(whole.steps[self._steps :], whole.merged[self._merged :])
         self._steps, self._merged = len(whole.steps), len(whole.merged)
         entities = conflict_keys(new)
         if new.merged:
             entities = self._with_merges(entities, new)
-        self._keys.append((entities, unique_keys(self.root, new)))
-        keys = self._keys[-1]
+        unique = unique_keys(self.root, new)
+        if start and (rekeying := rekeying_steps(self.root.schema, new.steps)):
+            unique = self._with_rekeyed(unique, WriteSet(rekeying), whole.steps, start)
+        self._keys.append(keys := (entities, unique))
         if len(self._keys) > _UNJOINED_MAX:
             self.joined()
         return keys
+
+    def _with_rekeyed(
+        self, unique: ConflictKeys, rekeying: WriteSet, steps: list[Step], start: int
+    ) -> ConflictKeys:
+        """Add the unique keys of entities that the steps before ``start`` have written, too.
+
+        ``root`` lacks their labels or other values, so they are read from the transaction's graph.
+        """
+        touched = self._touched = self._touched or KeySet()
+        touched.update(_ids_of(steps[self._touched_steps : start]))
+        self._touched_steps = start
+        if not touched.meets(_ids_of(rekeying.steps)):
+            return unique
+        # As columns, since a single change of a value that the graph has already claims nothing.
+        columns = WriteSet([*rekeying.operations])
+        return KeySet(unique, unique_keys(stored_root(self.work.root), columns)).joined()
 
     def _with_merges(self, entities: ConflictKeys, new: WriteSet) -> ConflictKeys:
         """Add the keys of MERGEs to nodes that the MERGE of an earlier statement has created."""
@@ -208,8 +232,8 @@ class Recording:
         self._limits = query_limits
         self._runtime = runtime
         self._statements: dict[int, _Statement] = {}  # by the ids of their requests
-        self.written = Written(root)
         self.work = self._begin(root)
+        self.written = Written(root, self.work)
 
     def _begin(self, root: Root) -> Transaction:
         return Transaction(
@@ -325,7 +349,8 @@ class Recording:
         statements = list(self._statements.values())
         if only_if_small and not _are_small(statements):
             return False
-        work, written, runs = self._begin(root), Written(root), []
+        work = self._begin(root)
+        written, runs = Written(root, work), []
         self._is_replaying = True
         try:
             for number, statement in enumerate(statements, 1):
@@ -360,6 +385,12 @@ class Recording:
         except (GraphError, BoltError) as error:
             raise _conflict(number, statement, "fail") from error
         return result
+
+
+def _ids_of(steps: list[Any]) -> KeySet:
+    """The ids of the nodes and relationships that steps create or change."""
+    single = {step.id for step in steps if type(step) in ENTITY_CHANGES}
+    return KeySet(single, *[distinct(step.ids) for step in steps if hasattr(step, "ids")])
 
 
 def _are_small(statements: list[_Statement]) -> bool:

@@ -140,6 +140,32 @@ def test_the_second_claim_of_a_key_is_told_of_the_constraint(bench: Bench, claim
     assert list(map(bench.answer, waiting)) == ["ConstraintValidationFailed"] * 2
 
 
+@pytest.mark.parametrize(
+    "statements",
+    [
+        ("CREATE (:N {x: -1})", "MATCH (n:N {x: -1}) SET n.id = 50"),
+        ("CREATE ({x: -1, id: 50})", "MATCH (n {x: -1}) SET n:N"),
+        (
+            "UNWIND range(1, 99) AS i CREATE (:N {x: -i})",
+            "MATCH (n:N) WHERE n.x < 0 SET n.id = 49 - n.x",
+        ),
+        ("MATCH (n:N {id: 1}) REMOVE n:N SET n:M, n.id = 50", "MATCH (n:M) SET n:N"),
+        (
+            "CREATE (:N {x: -1}), (:N {x: -2})",
+            "MATCH (n:N) WHERE n.x < 0 SET n.id = 49 - n.x WITH n WHERE n.id = 51 DELETE n",
+        ),
+    ],
+)
+def test_a_key_that_an_entity_of_an_earlier_statement_gets_is_locked(
+    bench: Bench, statements: tuple[str, str]
+) -> None:
+    first = bench.open(*statements)
+    waiting = bench.send(bench.open(), "MERGE (n:N {id: 50}) ON MATCH SET n.y = 1 RETURN n.y")
+    assert bench.answer(waiting) == WAITS
+    assert bench.end(first) == []
+    assert bench.answer(waiting) == [[1]]
+
+
 def test_autocommit_writes_wait_and_then_share_an_entry(bench: Bench) -> None:
     holder = bench.open(add(1))
     writes = [bench.write(add(node)) for node in (1, 2, 1, 1)]
