@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import starmap
 from typing import Any
 
 from rayft.graph.limits import ID_MAX
@@ -28,7 +29,15 @@ from rayft.graph.storage.entity_changes import (
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.index.ranges import complete
 from rayft.graph.storage.reading.indexes import IndexReads
-from rayft.graph.storage.schema import NODE, RELATIONSHIP, TYPE, UNIQUE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.schema import (
+    NODE,
+    RELATIONSHIP,
+    TYPE,
+    UNIQUE,
+    ConstraintInfo,
+    IndexInfo,
+    Schema,
+)
 
 __all__ = ["claimed_keys", "have_required_properties", "references_hold", "surely_valid"]
 
@@ -39,6 +48,9 @@ def surely_valid(root: IndexReads, changes: Sequence[EntityChange], partial: boo
         return False
     if not root.schema.constraints:
         return True
+    is_only_unique = partial or not root.schema.has_required
+    if is_only_unique and (claims := _claims_of_creations(root.schema, changes)) is not None:
+        return len({*claims}) == len(claims) and not any(starmap(root.lookup_key, claims))
     entities = _outcomes(root, changes)
     if not entities:
         return True
@@ -50,9 +62,40 @@ def have_required_properties(root: IndexReads, changes: Sequence[EntityChange]) 
     return _are_complete(root, _outcomes(root, changes))
 
 
-def claimed_keys(root: IndexReads, changes: Sequence[EntityChange]) -> Iterator[tuple[Index, Key]]:
+def claimed_keys(root: IndexReads, changes: Sequence[EntityChange]) -> list[tuple[Index, Key]]:
     """The keys that the changes give to entities in the indexes of uniqueness constraints."""
-    return _claims(root, _outcomes(root, changes))
+    claims = _claims_of_creations(root.schema, changes)
+    return [*_claims(root, _outcomes(root, changes))] if claims is None else claims
+
+
+def _claims_of_creations(
+    schema: Schema, changes: Sequence[EntityChange]
+) -> list[tuple[Index, Key]] | None:
+    """The unique keys of new nodes; None if anything else may concern a constraint.
+
+    They need no look at the graph. A deletion matters only if it frees one of them.
+    """
+    labels, keys, types, _ = schema.guarded
+    claims, deletes = [], False
+    for change in changes:
+        if type(change) is NodeValue:
+            if change.key in keys:
+                return None
+        elif type(change) is NewNode:
+            value_of = change.properties.get
+            for label in change.labels:
+                for index in schema.by_label.get(label, ()):
+                    key = index.key([*map(value_of, index.info.top_keys)]) if index.unique else None
+                    if complete(key):
+                        claims.append((index, key))
+        elif type(change) is NodeDeleted:
+            deletes = True
+        elif type(change) is LabelAdded or type(change) is LabelRemoved:
+            if change.label in labels:
+                return None
+        elif types and (type(change) is not NewRelationship or change.type in types):
+            return None
+    return None if deletes and claims else claims
 
 
 def references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:
