@@ -3,13 +3,14 @@
 A NumPy call costs as much for one value as for a thousand. So a write set (``write_set.py``) keeps
 every operation that has a single row in this form, and such a step is validated, applied, encoded
 and decoded without arrays. Each class means the same as a columnar operation with one row, and has
-the same bytes in the log.
+the same bytes in ``write_set_codec.py``.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Any
+
+from msgspec import Struct
 
 __all__ = [
     "ENTITY_CHANGES",
@@ -26,8 +27,11 @@ __all__ = [
 ]
 
 
-@dataclass(slots=True)
-class NewNode:
+class _Change(Struct, array_like=True, gc=False, tag_field="kind"):
+    """The tags and the order of the fields are those of the log (``writes/packed_changes.py``)."""
+
+
+class NewNode(_Change, tag=1):
     """A node to create. A property whose value is None is absent."""
 
     id: int
@@ -35,8 +39,7 @@ class NewNode:
     properties: dict[str, Any]
 
 
-@dataclass(slots=True)
-class NewRelationship:
+class NewRelationship(_Change, tag=2):
     """A relationship to create. A property whose value is None is absent."""
 
     id: int
@@ -46,8 +49,7 @@ class NewRelationship:
     properties: dict[str, Any]
 
 
-@dataclass(slots=True)
-class NodeValue:
+class NodeValue(_Change, tag=3):
     """The new value of a node's property; None removes the property."""
 
     id: int
@@ -55,8 +57,7 @@ class NodeValue:
     value: Any
 
 
-@dataclass(slots=True)
-class RelationshipValue:
+class RelationshipValue(_Change, tag=4):
     """The new value of a relationship's property; None removes the property."""
 
     id: int
@@ -64,25 +65,21 @@ class RelationshipValue:
     value: Any
 
 
-@dataclass(slots=True)
-class LabelAdded:
+class LabelAdded(_Change, tag=5):
     id: int
     label: str
 
 
-@dataclass(slots=True)
-class LabelRemoved:
+class LabelRemoved(_Change, tag=6):
     id: int
     label: str
 
 
-@dataclass(slots=True)
-class NodeDeleted:
+class NodeDeleted(_Change, tag=7):
     id: int
 
 
-@dataclass(slots=True)
-class RelationshipDeleted:
+class RelationshipDeleted(_Change, tag=8):
     id: int
 
 

@@ -215,9 +215,11 @@ class Checks:
             apply(entries)
 
         def apply_entry_(entry: Entry) -> Any:
+            if entry.index % COMPARED_EVERY:
+                return apply_entry(entry)
+            assembly.replica.gathers_until = entry.index  # the graph is read after this entry
             speculation = apply_entry(entry)
-            if not entry.index % COMPARED_EVERY:
-                self.compare(process)
+            self.compare(process)
             return speculation
 
         def reads_ready_(reads: Sequence[tuple[int, int]]) -> None:

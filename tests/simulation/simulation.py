@@ -28,6 +28,7 @@ from rayft.actors.database.server import scrubber
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.storage import block_table, merging
 from rayft.actors.raft.membership import MemberRole, Membership
+from rayft.graph.storage.writes import apply, regrouped
 from tests.simulation.checks import Checks
 from tests.simulation.clients import Clients
 from tests.simulation.gateway import SimulatedGateway
@@ -325,6 +326,8 @@ def _tuned(swarm: Swarm) -> Any:
         (limits, "DATABASE_IDLE_SECONDS", 0.02),
         (limits, "SNAPSHOT_LEASE_SECONDS", 0.3),
         (block_table, "REPEATED_ROWS_MIN", 100),
+        (apply, "CHANGES_MIN", 2),
+        (regrouped, "_ROWS_MIN", 2),
         (handover, "CHEAP_SECONDS", 0.0),
         (reader, "LAG_SECONDS", 0.005),
         (merging, "SMALL_FILES_MAX", 3),

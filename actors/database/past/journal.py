@@ -19,7 +19,7 @@ from rayft.actors.database.storage.roots import StoredRoot, opened
 from rayft.graph.storage.cdc.change_log import ChangeLog, Segment
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.write_set_codec import decode
+from rayft.graph.storage.writes.packed_changes import decode_logged
 
 __all__ = ["Mark", "appended", "as_root", "in_memory", "journal_in", "records", "write_sets_of"]
 
@@ -56,7 +56,7 @@ def write_sets_of(record: bytes) -> Iterator[WriteSet]:
     while end < len(record):
         start = end + _LENGTH.size
         end = start + _LENGTH.unpack_from(record, end)[0]
-        yield decode(record[start:end])
+        yield decode_logged(record[start:end])
 
 
 def as_root(journal: ChangeLog) -> Root:

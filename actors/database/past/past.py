@@ -34,8 +34,9 @@ from rayft.graph.storage.projections import Catalog
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import NO_TRIGGERS
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.write_set_codec import decode, encode
+from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.growth import data_bytes
+from rayft.graph.storage.writes.packed_changes import decode_logged
 
 __all__ = ["Past", "Period", "database_of", "reset_root", "retained"]
 
@@ -123,7 +124,7 @@ class Past:
         period, kept = self.periods[-1], []
         work = period.work + sum(map(len, write_sets)) // _BYTES_PER_WORK
         for encoded in write_sets if work <= WORK_MAX else ():
-            write_set = decode(encoded)
+            write_set = decode_logged(encoded)
             if write_set.steps:
                 work += _work(write_set, root)
                 has_more = write_set.capture or write_set.projections or write_set.triggers

@@ -6,12 +6,17 @@ import threading
 from collections.abc import Callable, Sequence
 from functools import partial
 
+from rayft.actors.raft.election import UNAPPLIED_MAX
 from rayft.actors.raft.messages import Entry
 
-__all__ = ["Backlog"]
+__all__ = ["READ_RUN_BYTES_MAX", "RUN_BYTES_MAX", "Backlog"]
 
-# A run takes no further entries beyond this size, so that other tasks have their turns.
+# A run of this size is applied at once. A new leader must apply it first, in some 50 ms.
 RUN_BYTES_MAX = 64 * 1024
+# The same on a server that answers reads, which wait for the run.
+READ_RUN_BYTES_MAX = 8 * 1024
+# With more, the server would count as busy in an election.
+RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 
 
 class Backlog:
@@ -22,16 +27,26 @@ class Backlog:
         self._open: list[Entry] | None = None
         self._bytes = 0
 
-    def add(self, entries: Sequence[Entry]) -> Callable[[], list[Entry]] | None:
-        """Add entries to the open run, or else begin one and return the function that takes it."""
-        size = sum([len(entry.data) for entry in entries])
+    @property
+    def is_open(self) -> bool:
+        """Whether the last run takes further entries."""
+        return self._open is not None
+
+    def add(self, entries: Sequence[Entry], bytes_max: int) -> Callable[[], list[Entry]] | None:
+        """Add entries to the open run, or else begin one and return the function that takes it.
+
+        The run is closed if it is full.
+        """
+        size, take = sum([len(entry.data) for entry in entries]), None
         with self._mutex:
-            if self._open is not None and self._bytes + size <= RUN_BYTES_MAX:
-                self._open += entries
-                self._bytes += size
-                return None
-            self._open, self._bytes = list(entries), size
-            return partial(self._take, self._open)
+            if self._open is None:
+                self._open, self._bytes = [], 0
+                take = partial(self._take, self._open)
+            self._open += entries
+            self._bytes += size
+            if self._bytes >= bytes_max or len(self._open) >= RUN_ENTRIES_MAX:
+                self._open = None
+        return take
 
     def close(self) -> None:
         """End the open run, because later entries must not overtake the next task."""

@@ -20,7 +20,7 @@ from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.server.adoption import Adoption
-from rayft.actors.database.server.backlog import Backlog
+from rayft.actors.database.server.backlog import READ_RUN_BYTES_MAX, RUN_BYTES_MAX, Backlog
 from rayft.actors.database.server.worker import NewWorker, Task, Worker
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.witness import WitnessMachine
@@ -317,9 +317,11 @@ class MachineThread:
             self._backlog.close()
             self.worker.submit(partial(self._apply, entries))
             return
-        if (take := self._backlog.add(entries)) is not None:
+        bytes_max = READ_RUN_BYTES_MAX if self.machine.reading.is_in_use else RUN_BYTES_MAX
+        if (take := self._backlog.add(entries, bytes_max)) is not None:
             self.worker.submit_later(lambda: self._apply(take()))
-        if not self.machine.may_put_off(()):  # a read has begun to wait just now
+        # The run is full, or a read has begun to wait just now.
+        if not (self._backlog.is_open and self.machine.may_put_off(())):
             self.worker.submit(lambda: None)
 
     def _apply(self, entries: Sequence[Entry]) -> None:

@@ -25,7 +25,7 @@ Task = Callable[[], None]
 
 # The most tasks between two calls of ``after_batch``, however many more arrive.
 BATCH_TASKS_MAX = 256
-PUT_OFF_SECONDS = 0.05
+PUT_OFF_SECONDS = 0.5
 RECEIVER_SECONDS = 0.01
 STOP_SECONDS_MAX = 10.0
 

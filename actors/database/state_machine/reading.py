@@ -40,6 +40,9 @@ from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["Reading"]
 
+# For so long after a read, a follower expects further ones.
+_IN_USE_SECONDS = 10.0
+
 
 class Reading:
     """The requests that wait for a view. Each gets its ``on_view`` called, or is refused.
@@ -64,6 +67,7 @@ class Reading:
         self._mutex = threading.Lock()
         self._unapplied: list[tuple[int, RequestContext]] = []  # each with the index that it needs
         self._arrived: deque[RequestContext] = deque()  # for the state machine's thread
+        self._read_at = -inf  # when the last of those came
         self._applying_since: float | None = None
         self._published_index = -1  # the applied index, for other threads
 
@@ -74,6 +78,7 @@ class Reading:
         for context in contexts:
             (local if self._is_local(context) else on_leader).append(context)
         if local:
+            self._read_at = local[-1].received
             self._arrived.extend(local)
             self._host.submit(self._submit_local)
             self.shed()
@@ -148,6 +153,11 @@ class Reading:
     def waits(self) -> bool:
         """Whether a request waits for a newer graph. Any thread may ask."""
         return bool(self._unapplied or self._too_old)
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether this server has lately been asked to answer a read from its own graph."""
+        return self._clock() - self._read_at < _IN_USE_SECONDS
 
     def is_current(self) -> bool:
         """Whether the log that this server had at its start is applied again, or overwritten.

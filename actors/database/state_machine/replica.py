@@ -37,6 +37,7 @@ from rayft.actors.database.execution.database import Database, Databases, View
 from rayft.actors.database.past.past import reset_root
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
+from rayft.actors.database.state_machine.gathered import Gathered, apply_logged
 from rayft.actors.database.state_machine.log_commands import (
     BranchMerged,
     ClusterNamed,
@@ -72,7 +73,7 @@ from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import ChangeLog, LogSettings
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set_codec import decode as decode_write_set
+from rayft.graph.storage.writes.packed_changes import decode_logged
 
 __all__ = ["Replica", "Speculation"]
 
@@ -125,6 +126,10 @@ class Replica:
         self.standby: Reports = {}  # never changed in place
         self._led: dict[Database, None] = {}  # those that this leader has used in its term
         self._fragments: list[bytes] = []
+        # The caller applies the entries up to this index in a row, and reads no graph between
+        # them, except after a command that is no transaction.
+        self.gathers_until = 0
+        self._gathered = Gathered()
         self._time_ms = 0  # when the command that is being applied was proposed
         self._command_after = 0  # the index before its first entry
 
@@ -170,10 +175,17 @@ class Replica:
         self.applied_index = entry.index
         self.applied_term = entry.term
         self.check = None
+        speculation = self._take(entry)
+        if entry.index >= self.gathers_until or self._gathered.is_full:
+            self._apply_gathered()
+        return speculation
+
+    def _take(self, entry: Entry) -> Speculation | None:
         ours = bool(self.pending) and entry.term == self.leading_term
         if entry.kind is EntryKind.CONFIG:
             self.membership = entry.data
         elif entry.kind is EntryKind.NOOP:
+            self._apply_gathered()  # this server may lead from here on
             self._fragments.clear()  # what a lost leader left unfinished
             self.staged.clear()
             self.restore_parts.clear()
@@ -224,13 +236,15 @@ class Replica:
     def _apply_payload(self, payload: bytes, index: int) -> None:
         command = self._decode(payload)
         if not isinstance(command, Transactions):
+            self._apply_gathered()
             self._apply_command(command, index)
             return
         numbers = command.databases or repeat(0)
         for number, encoded in _by_number(command.write_sets, numbers).items():
             if self.has_branches or self.databases.get(number) is not None:
-                self._apply_write_sets(self._numbered(number), encoded)
-        if self.pasts:
+                self._gathered.add(self._numbered(number), encoded)
+        if self.pasts and any(map(self.pasts.get, command.databases or (0,))):
+            self._apply_gathered()
             self._record(command.write_sets, numbers)
         self.outcomes.record(command.ids, index)
         for named in command.names:
@@ -246,19 +260,20 @@ class Replica:
                 root = database.view() if ours else database.head  # a view would cost a fork
                 past.record(self.applied_index, self._time_ms, own, root)
 
+    def _apply_gathered(self) -> None:
+        for database, write_sets in self._gathered.take():
+            self._apply_write_sets(database, write_sets)
+
     def _apply_write_sets(self, database: Database, write_sets: Sequence[bytes]) -> None:
         if not database.is_suspended:
             try:
-                for encoded in write_sets:
-                    write_set = decode_write_set(encoded)
-                    write_set.is_checked = True
-                    database.apply(write_set, encoded)
+                apply_logged(database, write_sets)
                 self._show_head(database)
                 return
             except DamageError:
                 self.databases.suspend(database)
         for encoded in write_sets if database.parent is not None else ():
-            database.skip(decode_write_set(encoded))
+            database.skip(decode_logged(encoded))
 
     @contextmanager
     def _unless_damaged(self, database: Database) -> Iterator[None]:

@@ -131,6 +131,7 @@ class StateMachine:
         # A leader has applied its entries beforehand, and a server alone has no other to ask.
         if sheds := self.replica.soft_state.leader not in (0, self.host.server_id):
             self.reading.begin_applying()
+        self.replica.gathers_until = entries[-1].index
         for entry in entries:
             staged = self.replica.staged.size
             is_end = staged and log_commands.is_staged_transactions(entry.data)

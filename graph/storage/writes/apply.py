@@ -55,6 +55,7 @@ from rayft.graph.storage.writes.index_upkeep import (
 )
 from rayft.graph.storage.writes.joined import JoinedRelationships, unjoined, with_joined_creations
 from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_many_keys
+from rayft.graph.storage.writes.regrouped import CHANGES_MIN, regrouped
 from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import check_references, dangling, validate
@@ -74,9 +75,7 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
     ``GraphError``.
     """
     counters = Counters()
-    write_set = with_joined_creations(write_set, root.schema)
-    changes = write_set.entity_changes
-    if changes is None and write_set.has_schema:
+    if write_set.has_schema:
         unchanged = root.fork()
         try:
             apply_schema(root, write_set, counters)
@@ -84,17 +83,7 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
             root.go_back_to(unchanged)
             raise
         return counters
-    split = write_set
-    if changes is None:
-        split = with_single_changes(write_set)
-        changes = split.entity_changes
-    if write_set.is_checked:  # missing entities show that this root has diverged
-        if changes is None or not references_hold(root, changes, partial=True):
-            check_references(root, write_set)
-    elif changes is None or not surely_valid(root, changes, partial):
-        validate(root, write_set, partial)
-    steps = split.steps
-    rows = split.rows if changes is None else len(steps)
+    steps, rows = _valid_steps(root, write_set, partial)
     if (savepoint := root.savepoint) is None or savepoint[2] + rows > _REDONE_ROWS_MAX:
         savepoint = root.fork(), [], 0
     saved, done, done_rows = savepoint
@@ -114,6 +103,27 @@ def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
         done += steps
         root.savepoint = saved, done, done_rows + rows
     return counters
+
+
+def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> tuple[list[Any], int]:
+    """Validate a write set, and return the steps that apply it soonest, and their rows."""
+    is_long = write_set.is_checked and len(write_set.steps) >= CHANGES_MIN
+    if is_long and (changes := write_set.entity_changes) is not None:
+        steps = regrouped(root, changes)
+        # The order of the steps decides that of new names in the catalog.
+        if steps is not None and _names_are_known(root, unjoined(steps)):
+            return with_single_changes(WriteSet(steps)).steps, len(changes)
+    split = write_set = with_joined_creations(write_set, root.schema)
+    changes = write_set.entity_changes
+    if changes is None:
+        split = with_single_changes(write_set)
+        changes = split.entity_changes
+    if write_set.is_checked:  # missing entities show that this root has diverged
+        if changes is None or not references_hold(root, changes, partial=True):
+            check_references(root, write_set)
+    elif changes is None or not surely_valid(root, changes, partial):
+        validate(root, write_set, partial)
+    return split.steps, split.rows if changes is None else len(changes)
 
 
 def _apply_steps(root: IndexReads, steps: list[Any], counters: Counters) -> None:

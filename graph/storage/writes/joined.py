@@ -6,6 +6,7 @@ each would pay for dozens of NumPy calls. The result is the same.
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
@@ -17,7 +18,7 @@ from rayft.graph.storage.schema import ANY_TYPE, Schema
 from rayft.graph.storage.write_set import CreateRelationships, Step, WriteSet
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["JoinedRelationships", "unjoined", "with_joined_creations"]
+__all__ = ["JoinedRelationships", "may_join", "unjoined", "with_joined_creations"]
 
 # Fewer steps are sooner applied one by one. A step with more rows pays for its own calls.
 _STEPS_MIN = 24
@@ -30,7 +31,7 @@ _STEPS_MAX = 1_024
 class JoinedRelationships(CreateRelationships):
     """Relationships of several types, which no index or constraint is on. It is never encoded.
 
-    ``steps`` are those that were joined, and ``places`` has the step of each row.
+    ``steps`` have the names in their order, and ``places`` has a step of each row's type.
     """
 
     steps: list[NewRelationship | CreateRelationships]
@@ -50,10 +51,7 @@ def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
     def keys_of(step: Any) -> tuple[str, ...] | None:
         kind = type(step)
         if kind is NewRelationship or (kind is CreateRelationships and len(step.ids) <= _ROWS_MAX):
-            indexed = [index.info.properties[0] for index in schema.by_type.get(ANY_TYPE, ())]
-            is_free = step.type not in schema.by_type and step.type not in schema.guarded.types
-            is_free = is_free and step.properties.keys().isdisjoint(indexed)
-            return tuple(step.properties) if is_free else None
+            return tuple(step.properties) if may_join(schema, step.type, step.properties) else None
         return None
 
     steps: list[Step] = []
@@ -64,6 +62,13 @@ def with_joined_creations(write_set: WriteSet, schema: Schema) -> WriteSet:
         else:
             steps += [_joined(some[at : at + _STEPS_MAX]) for at in range(0, len(some), _STEPS_MAX)]
     return WriteSet(steps, is_checked=write_set.is_checked)
+
+
+def may_join(schema: Schema, type_name: str, keys: Collection[str]) -> bool:
+    """Whether no index or constraint concerns new relationships of a type with these keys."""
+    if type_name in schema.by_type or type_name in schema.guarded.types:
+        return False
+    return not any(index.info.properties[0] in keys for index in schema.by_type.get(ANY_TYPE, ()))
 
 
 def unjoined(steps: list[Step]) -> list[Step]:

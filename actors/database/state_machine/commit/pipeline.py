@@ -38,12 +38,16 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
 from rayft.graph.storage.writes.growth import catalog_bytes
+from rayft.graph.storage.writes.packed_changes import pack
 from rayft.graph.values import UUID, NumberVector
 
 __all__ = ["HeadLost", "Held", "Locked", "Part", "Pipeline", "Write", "check_format", "check_size"]
 
 # The format (``formats.py``) that VECTOR and UUID values came with.
 _NEW_VALUES_SINCE = 2
+
+# The format (``formats.py``) from which on the log may have the packed form of write sets.
+_PACKED_SINCE = 5
 
 
 class Part(Struct):
@@ -170,6 +174,8 @@ class Pipeline:
 
     def _encode(self, write: Write, part: Part) -> None:
         check_format(part.write_set, self._replica.format)
+        if not part.encoded and self._replica.format >= _PACKED_SINCE:
+            part.encoded = pack(part.write_set) or b""
         part.encoded = part.encoded or encode(part.write_set)
         if part is write.parts[-1]:
             check_size(sum([len(each.encoded) for each in write.parts]))

@@ -16,10 +16,12 @@ from rayft.actors.database.state_machine.log_commands import TransactionId
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.raft.messages import Entry, EntryKind
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.entity_changes import NewNode, NodeDeleted, NodeValue
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode as encode_write_set
+from rayft.graph.storage.writes.packed_changes import pack
 from rayft.graph.values.vector import Vector
 
 CLUSTER = "0123456789abcdef" * 2
@@ -462,3 +464,24 @@ def test_whatever_happens_all_replicas_agree(steps: list[str]) -> None:
         assert same(leader, follower, fresh)
         leader.follow()
         assert digest(leader.database.head) == digest(fresh.database.head)
+
+
+def test_gathered_write_sets_are_applied_before_a_command_and_at_the_last_entry() -> None:
+    history, alone, follower = History(), Replica(), Replica()
+    history.noop(1)
+
+    def transaction(*steps: object) -> int:
+        payload = log_commands.encode_transactions((), [pack(WriteSet([*steps]))])
+        return history.append(log_commands.split(payload))
+
+    for node in range(300):
+        gathered = transaction(NewNode(node, ("A",), {"p": node}), NodeValue(node // 2, "p", node))
+    asked = history.append(log_commands.split(log_commands.encode_digest_asked((0,))))
+    transaction(NodeDeleted(7))
+    follower.gathers_until = transaction(NewNode(7, (), {}))  # not valid as one write set
+    history.feed(follower, gathered)
+    assert follower.database.head.node_count == 0
+    for index in (asked, follower.gathers_until):
+        history.feed(alone, index)
+        history.feed(follower, index)
+        assert digest(follower.database.view()) == digest(alone.database.view())

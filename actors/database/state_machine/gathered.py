@@ -1,0 +1,64 @@
+"""Write sets of consecutive log entries, which a follower applies as one.
+
+The leader has checked each of them. Together, their changes of single entities are many enough to
+be applied as columns (``graph/storage/writes/regrouped.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from itertools import chain, groupby
+
+from rayft.actors.database.execution.database import Database
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.packed_changes import decode_logged, is_packed, unpack
+
+__all__ = ["Gathered", "apply_logged"]
+
+# So many bytes of write sets are decoded at once. As objects they take some ten times as much.
+_BYTES_MAX = 256 * 1024
+
+
+class Gathered:
+    """Encoded write sets that are yet to be applied, by database."""
+
+    def __init__(self) -> None:
+        self._write_sets: dict[Database, list[bytes]] = {}
+        self._bytes = 0
+
+    @property
+    def is_full(self) -> bool:
+        return self._bytes >= _BYTES_MAX
+
+    def add(self, database: Database, write_sets: Sequence[bytes]) -> None:
+        self._write_sets.setdefault(database, []).extend(write_sets)
+        self._bytes += sum(map(len, write_sets))
+
+    def take(self) -> Iterable[tuple[Database, list[bytes]]]:
+        """Remove and return the write sets of each database, in the order of the log."""
+        taken, self._write_sets, self._bytes = self._write_sets, {}, 0
+        return taken.items()
+
+
+def apply_logged(database: Database, write_sets: Sequence[bytes]) -> None:
+    """Apply committed write sets to a database's head. Raises what ``Root.apply`` does."""
+    for are_packed, group in groupby(write_sets, is_packed):
+        some = list(group)
+        if not (are_packed and _apply_as_one(database, some)):
+            for encoded in some:
+                write_set = decode_logged(encoded)
+                write_set.is_checked = True
+                database.apply(write_set, encoded)
+
+
+def _apply_as_one(database: Database, packed: list[bytes]) -> bool:
+    """Returns False and changes nothing if the write sets are not valid as a single one."""
+    whole = WriteSet([*chain.from_iterable(map(unpack, packed))], is_checked=True)
+    try:
+        database.apply(whole, b"")  # the packed form has nothing for the change log
+    except CorruptionError:
+        raise
+    except GraphError:
+        return False
+    return True

@@ -1,0 +1,104 @@
+"""The log's form of a small transaction: its changes of single entities, as MessagePack.
+
+::
+
+    "RP", an array of changes (``entity_changes.py``), u32 CRC-32 of all before it
+
+A library encodes and decodes it in one call. Values other than null, booleans, numbers and strings
+are an extension that holds the bytes of ``value_codec.py``. The form is only for the log and the
+past. Clients and the change log have that of ``write_set_codec.py``, which can say everything.
+"""
+
+from __future__ import annotations
+
+import struct
+import zlib
+from typing import Any
+
+from msgspec import DecodeError, structs
+from msgspec.msgpack import Decoder, Encoder, Ext
+
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.value_codec import read_value, write_value
+from rayft.graph.storage.entity_changes import (
+    ENTITY_CHANGES,
+    EntityChange,
+    NewNode,
+    NewRelationship,
+    NodeValue,
+    RelationshipValue,
+)
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set_codec import decode
+
+__all__ = ["decode_logged", "is_packed", "pack", "unpack"]
+
+_MAGIC = b"RP"
+_CHECKSUM = struct.Struct("<I")
+# Below this size, no name or number of properties can exceed its field in the other form, to which
+# a write set may be converted later.
+_BYTES_MAX = 65_535
+_STEPS_MAX = 4_096
+_PLAIN = frozenset([type(None), bool, int, float, str])
+_VALUE_EXTENSION = 1
+
+
+def pack(write_set: WriteSet) -> bytes | None:
+    """The packed form of a write set; None if it is large, or has more than single changes."""
+    if len(write_set.steps) > _STEPS_MAX or write_set != WriteSet(write_set.steps, []):
+        return None
+    changes: list[Any] = write_set.steps.copy()
+    for place, change in enumerate(changes):
+        kind = type(change)
+        if kind is NodeValue or kind is RelationshipValue:
+            if type(change.value) not in _PLAIN:
+                changes[place] = kind(change.id, change.key, _wrapped(change.value))
+        elif kind is NewNode or kind is NewRelationship:
+            if not _PLAIN.issuperset(map(type, change.properties.values())):
+                properties = {key: _wrapped(value) for key, value in change.properties.items()}
+                changes[place] = structs.replace(change, properties=properties)
+        elif kind not in ENTITY_CHANGES:
+            return None
+    try:
+        data = _MAGIC + _ENCODER.encode(changes)
+    except (TypeError, UnicodeEncodeError):  # a subclass of str, or half of a surrogate pair
+        return None
+    return data + _CHECKSUM.pack(zlib.crc32(data)) if len(data) <= _BYTES_MAX else None
+
+
+def is_packed(data: bytes) -> bool:
+    return data.startswith(_MAGIC)
+
+
+def unpack(data: bytes) -> list[EntityChange]:
+    """Decode the packed form. Raises ``CorruptionError`` if the bytes are not valid."""
+    end = -_CHECKSUM.size
+    if data[end:] != _CHECKSUM.pack(zlib.crc32(data[:end])):
+        raise CorruptionError("a write set is damaged: its checksum does not fit")
+    try:
+        return _DECODER.decode(data[len(_MAGIC) : end])
+    except (DecodeError, struct.error, ValueError, IndexError, OverflowError) as error:
+        raise CorruptionError(f"a write set is damaged: {error}") from error
+
+
+def decode_logged(data: bytes) -> WriteSet:
+    """Decode a write set of the log, in either form. Raises ``CorruptionError``."""
+    return WriteSet([*unpack(data)], []) if is_packed(data) else decode(data)
+
+
+def _wrapped(value: Any) -> Any:
+    if type(value) in _PLAIN:
+        return value
+    out = bytearray()
+    write_value(out, value)
+    return Ext(_VALUE_EXTENSION, out)
+
+
+def _unwrapped(extension: int, data: memoryview) -> Any:
+    if extension != _VALUE_EXTENSION:
+        raise ValueError(f"unknown extension {extension}")
+    return read_value(bytes(data), 0)[0]
+
+
+_ENCODER = Encoder()
+_DECODER = Decoder(list[EntityChange], ext_hook=_unwrapped)

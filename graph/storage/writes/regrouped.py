@@ -1,0 +1,161 @@
+"""Many changes of single entities are regrouped into a few operations on columns.
+
+A follower applies the small transactions of many log entries as one write set. The leader has
+checked them, so only their outcome matters. No id is used twice, and an entity is changed only
+between its creation and its deletion. So the outcome is the same in this order: all creations, the
+last value of each cell, the changes of labels, all deletions.
+
+The counters of the regrouped steps leave out values that were overwritten.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain
+from operator import attrgetter, itemgetter
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.limits import ID_MAX
+from rayft.graph.storage.entity_changes import (
+    EntityChange,
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
+from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.write_set import (
+    CreateNodes,
+    CreateRelationships,
+    DeleteNodes,
+    DeleteRelationships,
+    SetNodeProperty,
+    SetRelationshipProperty,
+    Step,
+)
+from rayft.graph.storage.writes.joined import JoinedRelationships, may_join
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
+
+__all__ = ["CHANGES_MIN", "regrouped"]
+
+# Fewer changes are sooner applied in their order.
+CHANGES_MIN = 128
+# An operation costs as much as so many single changes, and makes its chunks leave their blocks.
+_ROWS_MIN = 32
+
+_ID, _VALUE, _TYPE = map(attrgetter, ("id", "value", "type"))
+_SOURCE, _TARGET, _PROPERTIES = map(attrgetter, ("source", "target", "properties"))
+
+
+def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step] | None:
+    """Steps with the same outcome as checked changes, though they mention names in another order.
+
+    Returns None if a change needs an entity that is missing, or creates one that exists.
+    """
+    kinds: dict[type, list[Any]] = defaultdict(list)
+    for change in changes:
+        kinds[type(change)].append(change)
+    if not _references_hold(root, kinds):
+        return None
+    labellings: list[Step] = []
+    if kinds[LabelAdded] or kinds[LabelRemoved]:
+        labellings = [c for c in changes if type(c) is LabelAdded or type(c) is LabelRemoved]
+    return [
+        *_node_creations(kinds[NewNode]),
+        *_relationship_creations(root, kinds[NewRelationship]),
+        *_settings(SetNodeProperty, kinds[NodeValue]),
+        *_settings(SetRelationshipProperty, kinds[RelationshipValue]),
+        *labellings,
+        *_deletions(DeleteRelationships, kinds[RelationshipDeleted]),
+        *_deletions(DeleteNodes, kinds[NodeDeleted]),
+    ]
+
+
+def _references_hold(root: IndexReads, kinds: dict[type, list[Any]]) -> bool:
+    links = kinds[NewRelationship]
+    of_nodes = chain(kinds[NodeValue], kinds[LabelAdded], kinds[LabelRemoved], kinds[NodeDeleted])
+    nodes = {*map(_ID, of_nodes), *map(_SOURCE, links), *map(_TARGET, links)}
+    relationships = {*map(_ID, kinds[RelationshipValue] + kinds[RelationshipDeleted])}
+    return _are_known(nodes, kinds[NewNode], root.nodes_alive, root.next_node_id) and _are_known(
+        relationships, links, root.relationships_alive, root.next_relationship_id
+    )
+
+
+def _are_known(
+    needed: set[int], creations: list[Any], exist: Callable[[IntArray], BoolArray], unused: int
+) -> bool:
+    """Whether the created ids are new, and the other ``needed`` ones exist."""
+    new = {*map(_ID, creations)}
+    if len(new) < len(creations) or min(new, default=0) < 0 or max(new, default=0) >= ID_MAX:
+        return False
+    ids = _array(new)
+    return not exist(ids[ids < unused]).any() and bool(exist(_array(needed - new)).all())
+
+
+def _node_creations(changes: list[NewNode]) -> Iterator[Step]:
+    shapes: dict[Any, list[NewNode]] = defaultdict(list)
+    for change in sorted(changes, key=_ID):
+        shapes[change.labels, *change.properties].append(change)
+    for (labels, *keys), some in shapes.items():
+        if len(some) < _ROWS_MIN:
+            yield from some
+        else:
+            yield CreateNodes(_array(map(_ID, some)), labels, _columns(some, keys))
+
+
+def _relationship_creations(root: IndexReads, changes: list[NewRelationship]) -> Iterator[Step]:
+    shapes: dict[Any, list[NewRelationship]] = defaultdict(list)
+    for change in sorted(changes, key=_ID):
+        shapes[change.type, *change.properties].append(change)
+    joinable: dict[Any, list[list[NewRelationship]]] = defaultdict(list)
+    for (name, *keys), some in shapes.items():
+        joinable[None if may_join(root.schema, name, keys) else name, *keys].append(some)
+    for (name, *keys), parts in joinable.items():
+        some = sorted(chain.from_iterable(parts), key=_ID)
+        if len(some) < _ROWS_MIN:
+            yield from some
+            continue
+        ids, sources, targets = (_array(map(field, some)) for field in (_ID, _SOURCE, _TARGET))
+        fields = ids, some[0].type, sources, targets, _columns(some, keys)
+        if name is not None:
+            yield CreateRelationships(*fields)
+            continue
+        places = {part[0].type: place for place, part in enumerate(parts)}
+        types = _array(map(places.__getitem__, map(_TYPE, some)))
+        yield JoinedRelationships(*fields, [part[0] for part in parts], types)
+
+
+def _settings(
+    operation: type[SetNodeProperty | SetRelationshipProperty], changes: list[Any]
+) -> Iterator[Step]:
+    by_key: dict[str, dict[int, Any]] = defaultdict(dict)
+    for change in changes:
+        by_key[change.key][change.id] = change
+    for key, last in by_key.items():
+        if len(last) < _ROWS_MIN:
+            yield from last.values()
+        else:
+            some = sorted(last.values(), key=_ID)
+            yield operation(_array(map(_ID, some)), key, Vector.from_values([*map(_VALUE, some)]))
+
+
+def _deletions(
+    operation: type[DeleteNodes | DeleteRelationships], changes: list[Any]
+) -> list[Step]:
+    return changes if len(changes) < _ROWS_MIN else [operation(_array(sorted(map(_ID, changes))))]
+
+
+def _columns(creations: list[Any], keys: list[str]) -> dict[str, Vector]:
+    rows = [*map(_PROPERTIES, creations)]
+    return {key: Vector.from_values([*map(itemgetter(key), rows)]) for key in keys}
+
+
+def _array(numbers: Iterable[int]) -> IntArray:
+    return np.fromiter(numbers, np.int64)
