@@ -1,4 +1,4 @@
-"""The table of algorithms: what each takes, gives and costs.
+"""The table of algorithms: what each takes, gives and costs, for ``algo.*`` and ``gds.*``.
 
 ``run_here`` runs a ``Job`` in this process. Whoever has other processes hands in another runner,
 which sends a job there (its arrays and options are plain data) and may ask ``work`` whether that
@@ -31,12 +31,10 @@ from rayft.graph.algorithms import (
     ranking,
 )
 from rayft.graph.algorithms.options import Option
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph
 from rayft.graph.cypher.runtime.budget import Budget
 
-__all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "result_bytes", "run_here"]
-
-Columns = dict[str, Any]
+__all__ = ["ALGORITHMS", "Algorithm", "Job", "Runner", "result_bytes", "run_charged", "run_here"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,9 +94,24 @@ def run_here(job: Job, budget: Budget) -> Columns:
     Raises:
         GraphError: see the algorithm; LimitError when time or memory is used up.
     """
-    columns = ALGORITHMS[job.algorithm].run(job.graph, job.options, budget, job.wanted)
+    algorithm, options = ALGORITHMS[job.algorithm], dict(job.options)
+    if algorithm.properties and options[algorithm.properties]:  # the last release sends lists
+        options[algorithm.properties] = [
+            (*names, node_values.of_list(names[0], given, budget) if type(given) is list else given)
+            for *names, given in options[algorithm.properties]
+        ]
+    columns = algorithm.run(job.graph, options, budget, job.wanted)
     if "summary" not in job.wanted:
         columns.pop("summary", None)
+    return columns
+
+
+def run_charged(runner: Runner, job: Job, budget: Budget) -> Columns:
+    """Have a job run. What it worked with is then free again, and its result stays charged."""
+    used = budget.used_bytes
+    columns = runner(job, budget)
+    budget.release(budget.used_bytes - used)
+    budget.charge(result_bytes(columns))
     return columns
 
 

@@ -15,14 +15,14 @@ result then uses these ids, and numbers new communities from the greatest seed o
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.algorithms.components import numbered
-from rayft.graph.algorithms.projection import BOTH, FloatArray, Graph
+from rayft.graph.algorithms.projection import BOTH, Columns, FloatArray, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.values.vector import IntArray
@@ -41,8 +41,6 @@ __all__ = [
     "undirected",
 ]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 Labels = npt.NDArray[np.int32]
 
 # Groups of nodes that take turns. More are closer to moving one by one, and cost more calls.

@@ -7,21 +7,28 @@ numbers.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, Graph, PositionArray, Rows
+from rayft.graph.algorithms.projection import (
+    BOTH,
+    IN,
+    OUT,
+    Columns,
+    Graph,
+    Options,
+    PositionArray,
+    Rows,
+)
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["core_numbers", "numbered", "strong", "topological_order", "weak"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 
 # A relationship in lists of Python integers, for the one algorithm that is a plain loop.
 _BOXED_BYTES = 48
@@ -108,6 +115,8 @@ def topological_order(
 ) -> Columns:
     """Each node after all that have a relationship to it (Kahn 1962); ``depth``: the longest way.
 
+    With ``skip_cycles``, the nodes on a cycle or behind one are left out.
+
     Raises:
         CypherArgumentError: there is a cycle, so there is no such order.
     """
@@ -127,7 +136,7 @@ def topological_order(
             depths[neighbour] = max(depths[neighbour], depth)
             if not missing[neighbour]:
                 order.append(neighbour)
-    if len(order) < graph.count:
+    if len(order) < graph.count and not options.get("skip_cycles"):
         raise CypherArgumentError(
             f"There is no topological order: {graph.count - len(order)} of {graph.count} nodes are"
             " on a cycle, or behind one. `algo.scc` shows the cycles."

@@ -10,22 +10,20 @@ nodes come and go, and embeddings of two versions of a graph can be compared.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.algorithms import node_values
-from rayft.graph.algorithms.projection import Graph
+from rayft.graph.algorithms.projection import Columns, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["fast_rp", "working_bytes"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 Matrix = npt.NDArray[np.float32]
 
 # Numbers that are worked on between two checks of the budget; they fit the processor's cache.

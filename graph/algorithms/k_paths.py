@@ -13,7 +13,7 @@ Paths that differ only in parallel relationships are different paths, as they ar
 from __future__ import annotations
 
 import heapq
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from itertools import accumulate, count, islice
 from typing import Any, NamedTuple
 
@@ -21,14 +21,12 @@ import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.algorithms.paths import Paths
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, FloatArray, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 
 __all__ = ["yens"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 
 # A step of a path as Python objects, and the branch that begins at it.
 _STEP_BYTES = 400

@@ -8,20 +8,18 @@ rises from level to level.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Any
 
 import numpy as np
 
 from rayft.graph.algorithms import communities
 from rayft.graph.algorithms.communities import Labels
-from rayft.graph.algorithms.projection import Graph
+from rayft.graph.algorithms.projection import Columns, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 
 __all__ = ["LEVELS", "effort", "leiden", "working_bytes"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 
 # The default of ``maxLevels``. A lower limit cuts the hierarchy, and the result is a finer level.
 LEVELS = 10

@@ -22,6 +22,7 @@ import numpy.typing as npt
 from rayft.graph.algorithms import node_values
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
+from rayft.graph.values import cosine
 
 __all__ = ["METRICS", "Metric", "metric_of"]
 
@@ -120,7 +121,7 @@ class _Angles:
         if self._centred:
             units -= units[..., :1].copy()  # so that a constant vector becomes exactly 0
             units -= units.mean(axis=-1, keepdims=True)
-        lengths = np.sqrt(np.einsum("...i,...i->...", units, units))
+        lengths = cosine.lengths(units)
         factors = np.divide(1, lengths, out=np.zeros(len(lengths)), where=lengths > 0)
         return units * factors[:, None], factors
 
@@ -137,8 +138,8 @@ class _Angles:
         # The others need no centring, because the numbers of a centred vector add up to 0.
         products = self._vectors.take(others, axis=0).astype(np.float64) @ own[:, :, None]
         theirs = self._factors.take(others)
-        cosines = np.clip(products[:, :, 0] * theirs, -1, 1)
-        return np.where((factors[:, None] > 0) & (theirs > 0), (1 + cosines) / 2, 0)
+        found = cosine.similarities(products[:, :, 0] * theirs)
+        return np.where((factors[:, None] > 0) & (theirs > 0), found, 0)
 
     def arrange(self, nodes: Array, depth: int, rng: np.random.Generator, budget: Budget) -> Array:
         return _projection_tree(self._points, nodes, depth, rng, budget)

@@ -14,7 +14,7 @@ The search may miss a neighbour, but the similarities that it returns are exact.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from functools import reduce
 from math import ceil, log2
 from typing import Any
@@ -24,14 +24,12 @@ import numpy.typing as npt
 
 from rayft.graph.algorithms import node_values
 from rayft.graph.algorithms.metrics import Metric, metric_of
-from rayft.graph.algorithms.projection import Graph
+from rayft.graph.algorithms.projection import Columns, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 
 __all__ = ["knn", "steps", "working_bytes"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 Array = npt.NDArray[Any]
 
 # Up to so many nodes for each neighbour that is kept, comparing all pairs takes no longer.

@@ -10,21 +10,19 @@ of rows with a bounded number of multiplications.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterator
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.algorithms.projection import BOTH, FloatArray, Graph
+from rayft.graph.algorithms.projection import BOTH, Columns, FloatArray, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.adjacency import spans
 
 __all__ = ["METRICS", "similarity", "triangles"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 
 METRICS = ("JACCARD", "OVERLAP", "COSINE")
 # Multiplications of one block; each may leave an entry of 12 bytes.

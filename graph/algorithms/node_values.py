@@ -1,146 +1,330 @@
-"""Node properties as the input of an algorithm: a number or a list of numbers for each node.
+"""The values of a node property, for algorithms and projections: numbers, or lists of numbers.
 
-A property arrives as an array with a row for each node, or as a list of Cypher values.
+``Values`` are an array with one dimension for numbers, and with two for lists of one length. Other
+lists are ``Lists``. As in GDS, a missing integer is the least one, and a missing float is NaN.
+
+A *column* has an entry for each node, so there other lists are arrays within an array of objects,
+and a missing list is None.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable, Iterator
 from itertools import chain
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
+from rayft.graph.storage.adjacency import spans
+from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.number_vectors import NumberVector
+from rayft.graph.values.references import boxed, objects
+from rayft.graph.values.vector import CHUNK_ROWS, Kind, Vector
 
-__all__ = ["as_matrix", "as_sets", "holds_integers", "holds_lists", "width"]
+__all__ = [
+    "Lists",
+    "Values",
+    "ValuesBuilder",
+    "as_column",
+    "as_matrix",
+    "as_sets",
+    "as_vector",
+    "holds_integers",
+    "holds_lists",
+    "is_present",
+    "of_column",
+    "of_list",
+    "pieces",
+    "read_values",
+    "width",
+]
 
-_LISTS = (list, tuple, NumberVector, np.ndarray)
-# Lists that are converted between two checks of the budget.
-_PAGE_ROWS = 4_096
+Array = npt.NDArray[Any]
+
+_MISSING_INTEGER = np.iinfo(np.int64).min
+# So many numbers are converted from or to Python objects in one call, which holds the interpreter.
+_CELLS_AT_ONCE = 65_536
+# Nodes whose property is read at one time; each may have a long list.
+_PAGE_ROWS = 1_024
+_ARRAY_BYTES = 120  # of an array besides its numbers
+_NUMBERS = frozenset((int, float))
 
 
-def _first(values: Any) -> Any:
-    """The first value that is neither null nor empty, or else the first that is not null."""
-    present = (value for value in values if value is not None)
-    first = next(present, None)
-    if isinstance(first, _LISTS) and not len(first):
-        return next((value for value in present if isinstance(value, _LISTS) and len(value)), first)
-    return first
+class Lists(NamedTuple):
+    """Lists of numbers, end to end. The length of a missing one is -1."""
+
+    lengths: Array
+    items: Array
 
 
-def holds_lists(values: Any) -> bool:
+Values = Array | Lists
+
+
+def _unfit(name: str, value: Any) -> GraphError:
+    if type(value) in _NUMBERS:
+        rule = f"be a list on all nodes or on none, but is {value!r} on one"
+    else:
+        items = value if type(value) in (list, tuple) else [value]
+        rule = f"hold numbers, not {next(v for v in items if type(v) not in _NUMBERS)!r:.80}"
+    return CypherTypeError(f"The node property `{name}` must {rule}.")
+
+
+class ValuesBuilder:
+    """Collects the values of one property from Cypher's values.
+
+    ``unfit`` makes the error, of the property's name and a value that does not fit: a number does
+    not fit beside lists. With ``floats``, vectors of any type become lists of floats.
+    """
+
+    def __init__(
+        self,
+        name: str,
+        budget: Budget,
+        unfit: Callable[[str, Any], GraphError] = _unfit,
+        *,
+        floats: bool = False,
+    ) -> None:
+        self._name, self._budget, self._unfit = name, budget, unfit
+        self._vector_type = np.float64 if floats else None
+        self._pages: list[tuple[Array, Values]] = []  # each with its positions
+
+    def read(
+        self, root: GraphReads, ids: Array, positions: Array, key: str, default: Any = None
+    ) -> None:
+        """Set the values at ``positions`` to those that the nodes ``ids`` have for ``key``."""
+        for start in range(0, len(ids), _PAGE_ROWS):
+            page = slice(start, start + _PAGE_ROWS)
+            self.put(positions[page], root.node_property(ids[page], key), default)
+
+    def put(self, positions: Array, values: Vector, default: Any = None) -> None:
+        """Set the values of some nodes. Raises ``GraphError`` for a type that does not fit."""
+        self._budget.check()
+        missing = values.null_mask()
+        if default is not None and missing.any():
+            self.put(positions[missing], Vector.constant(default, int(missing.sum())))
+        positions, values = positions[~missing], values.take(~missing)
+        self._budget.charge(16 * len(positions))
+        if not len(positions):
+            return
+        if values.kind in (Kind.INT, Kind.FLOAT):
+            self._pages.append((positions, values.data))
+            return
+        given = boxed(values)
+        kinds = set(map(type, given))
+        if kinds <= _NUMBERS:
+            self._pages.append((positions, np.array(given)))
+            return
+        if others := kinds - {list, tuple, NumberVector}:
+            wrong = others - _NUMBERS or others
+            raise self._unfit(self._name, next(v for v in given if type(v) in wrong))
+        step = max(_CELLS_AT_ONCE // max(*map(len, given), 1), 1)
+        for start in range(0, len(given), step):
+            lists = self._lists(given[start : start + step], NumberVector in kinds)
+            self._budget.charge(lists.items.nbytes)
+            self._pages.append((positions[start : start + step], lists))
+
+    def _lists(self, given: list[Any], has_vectors: bool) -> Lists:
+        lengths = np.fromiter(map(len, given), np.int32, len(given))
+        items = list(chain.from_iterable(v for v in given if type(v) is not NumberVector))
+        kinds = set(map(type, items))
+        if not kinds <= _NUMBERS:
+            lists = (v for v in given if type(v) is not NumberVector)
+            raise self._unfit(self._name, next(v for v in lists if set(map(type, v)) - _NUMBERS))
+        if not has_vectors:
+            return Lists(lengths, np.array(items, np.float64 if float in kinds else np.int64))
+        rows = [v.numbers() if type(v) is NumberVector else v for v in given if len(v)]
+        return Lists(lengths, np.concatenate(rows or [[]], dtype=self._vector_type))
+
+    def renumber(self, positions: Array) -> None:
+        """Move each value to the position that ``positions`` has for its present one."""
+        self._pages = [(positions[places], page) for places, page in self._pages]
+
+    def build(self, chosen: Array) -> Values:
+        """The values of the nodes in a mask of all. Raises ``GraphError`` for mixed types."""
+        lists = [(places, page) for places, page in self._pages if isinstance(page, Lists)]
+        numbers = [(places, page) for places, page in self._pages if not isinstance(page, Lists)]
+        if lists and numbers:
+            raise self._unfit(self._name, numbers[0][1].item(0))
+        if not lists:
+            whole = bool(numbers) and all(page.dtype.kind == "i" for _, page in numbers)
+            found = np.full(len(chosen), _MISSING_INTEGER if whole else np.nan)
+            for places, page in numbers:
+                found[places] = page
+            return found[chosen]  # type: ignore[no-any-return]
+        places = np.concatenate([places for places, _ in lists])
+        sizes = np.concatenate([page.lengths for _, page in lists])
+        lengths, starts = np.full(len(chosen), -1, np.int32), np.zeros(len(chosen), np.int64)
+        lengths[places], starts[places] = sizes, np.cumsum(sizes) - sizes
+        items = _joined([page.items for _, page in lists])
+        if (np.diff(places) <= 0).any() or not chosen[places].all():
+            with self._budget.reserving(24 * len(items)):
+                items = items[spans(starts[chosen], np.maximum(lengths[chosen], 0))]
+        return _as_values(lengths[chosen], items)
+
+
+def _joined(arrays: Any) -> Array:
+    """Arrays end to end. Empty ones have no say in the type, and integers get 64 bits."""
+    items: Array = np.concatenate([each for each in arrays if len(each)] or [np.empty(0, int)])
+    return items.astype(np.int64, copy=False) if items.dtype.kind == "i" else items
+
+
+def _as_values(lengths: Array, items: Array) -> Values:
+    if len(lengths) and lengths.min() == lengths.max() >= 0:
+        return items.reshape(len(lengths), lengths.item(0))
+    return Lists(lengths, items)
+
+
+def read_values(root: GraphReads, ids: Array, key: str, budget: Budget) -> Values:
+    """The values of a property on some nodes. Raises ``CypherTypeError`` if they do not fit."""
+    builder = ValuesBuilder(key, budget, floats=True)
+    builder.read(root, ids, np.arange(len(ids)), key)
+    return builder.build(np.ones(len(ids), np.bool_))
+
+
+def of_list(name: str, given: list[Any], budget: Budget) -> Values:
+    """The values in a list of Cypher's values, as the jobs of earlier releases have them."""
+    builder = ValuesBuilder(name, budget, floats=True)
+    builder.put(np.arange(len(given)), objects(given))
+    return builder.build(np.ones(len(given), np.bool_))
+
+
+# ----------------------------------------------------------------------------- for algorithms
+
+
+def holds_lists(values: Values) -> bool:
     """Whether the nodes have lists, and not single numbers."""
-    return isinstance(_first(values), _LISTS)
+    return isinstance(values, Lists) or values.ndim == 2
 
 
-def holds_integers(values: Any) -> bool:
+def holds_integers(values: Values) -> bool:
     """Whether the nodes have lists with nothing but integers."""
-    if isinstance(values, np.ndarray) and values.dtype != object:
-        return values.ndim == 2 and values.dtype.kind in "iu"
-    lists = (value for value in values if value is not None)
-    return holds_lists(values) and all(
-        type(value) in (list, tuple) and set(map(type, value)) <= {int} for value in lists
-    )
+    numbers = values.items if isinstance(values, Lists) else values
+    return holds_lists(values) and numbers.dtype.kind in "iu"
 
 
-def width(values: Any) -> int:
-    """How many numbers the first node has."""
-    first = _first(values)
-    return len(first) if isinstance(first, _LISTS) else 1
+def width(values: Values) -> int:
+    """How many numbers the first node has that has any."""
+    if isinstance(values, Lists):
+        return int(next(iter(values.lengths[values.lengths > 0]), 0))
+    return int(values.shape[1]) if values.ndim == 2 else 1
 
 
-def as_matrix(name: str, values: Any, budget: Budget, *, gaps: bool = False) -> npt.NDArray[Any]:
+def as_matrix(name: str, values: Values, budget: Budget, *, gaps: bool = False) -> Array:
     """A row of floats for each node. With ``gaps``, a missing single number becomes NaN.
 
     Raises:
-        CypherTypeError: a value is no number or list of numbers, or the lists differ in length.
+        CypherTypeError: the lists differ in length.
         CypherArgumentError: a node lacks the property, or a number is not finite.
     """
-    if isinstance(values, np.ndarray) and values.dtype != object:
-        matrix = values if values.ndim == 2 else values[:, None]
-        if matrix.dtype.kind != "f":
-            budget.charge(8 * matrix.size)
-            matrix = matrix.astype(np.float64)
-    else:
-        lists = holds_lists(values)
-        budget.charge(8 * len(values) * width(values))
-        matrix = np.empty((len(values), width(values)))
-        for start in range(0, len(values), _PAGE_ROWS):
-            budget.check()
-            page = values[start : start + _PAGE_ROWS]
-            if all(type(v) is NumberVector and len(v) == matrix.shape[1] for v in page):
-                matrix[start : start + len(page)] = [value.numbers() for value in page]
-                continue
-            rows = [_list(name, value) for value in page] if lists else [[value] for value in page]
-            _check_rows(name, rows, matrix.shape[1], {int, float} if lists else _SINGLE)
-            matrix[start : start + len(rows)] = np.array(rows, dtype=np.float64)
+    if isinstance(values, Lists):
+        lengths = _whole(name, values).lengths
+        raise CypherTypeError(
+            f"The node property `{name}` must have one length on all nodes, not {width(values)} and"
+            f" {lengths[lengths != width(values)].min()}."
+        )
+    if values.dtype.kind != "f":
+        budget.charge(8 * values.size)
+        values = np.where(values == _MISSING_INTEGER, np.nan, values)
+    matrix = values if values.ndim == 2 else values[:, None]
     if not matrix.shape[1] and len(matrix):
         raise CypherArgumentError(f"The node property `{name}` is an empty list on every node.")
     if not gaps and not np.isfinite(matrix).all():
         raise CypherArgumentError(
-            f"The node property `{name}` is missing, NaN or infinite on some nodes. Give it a value"
-            " on every node, or select only the nodes that have it."
+            f"The node property `{name}` is missing, NaN or infinite on some nodes. {_REMEDY}"
         )
     return matrix
 
 
-def as_sets(name: str, values: Any, budget: Budget) -> Any:
+def as_sets(name: str, values: Values, budget: Budget) -> Any:
     """A sparse matrix with a row for each node, and a 1 in a column for each of its integers.
 
     Raises:
-        CypherTypeError: a value is no list of integers.
         CypherArgumentError: a node lacks the property.
     """
     from scipy import sparse
 
-    if isinstance(values, np.ndarray) and values.dtype != object:
-        budget.charge(48 * values.size)
-        lengths, items = np.full(len(values), values.shape[1]), values.ravel()
-    else:
-        rows = [_list(name, value) for value in values]
-        _check_rows(name, rows, None, {int})
-        lengths = np.fromiter(map(len, rows), np.int64, len(rows))
-        budget.charge(48 * int(lengths.sum()))
-        items = np.fromiter(chain.from_iterable(rows), np.int64)
+    if not isinstance(values, Lists):
+        values = Lists(np.full(len(values), values.shape[1]), values.ravel())
+    lengths, items = _whole(name, values)
+    budget.charge(48 * len(items))
     known, columns = np.unique(items, return_inverse=True)
     starts = np.concatenate(([0], np.cumsum(lengths)))
     ones = np.ones(len(columns), dtype=np.float32)
-    sets = sparse.csr_array((ones, columns, starts), shape=(len(values), max(len(known), 1)))
+    sets = sparse.csr_array((ones, columns, starts), shape=(len(lengths), max(len(known), 1)))
     sets.sum_duplicates()
     sets.data[:] = 1
     return sets
 
 
-_SINGLE: set[type] = {int, float, type(None)}
+_REMEDY = "Give it a value on every node, or select only the nodes that have it."
 
 
-def _list(name: str, value: Any) -> Any:
-    """One node's value as a list."""
-    if type(value) in (list, tuple):
-        return value
-    if value is None:
-        raise CypherArgumentError(
-            f"The node property `{name}` is missing on some nodes. Give it a value on every node,"
-            " or select only the nodes that have it."
-        )
-    if not isinstance(value, _LISTS):
-        raise CypherTypeError(
-            f"The node property `{name}` must be a list on all nodes or on none, but is {value!r}"
-            " on one."
-        )
-    return (value.numbers() if isinstance(value, NumberVector) else np.asarray(value)).tolist()
+def _whole(name: str, lists: Lists) -> Lists:
+    if (lists.lengths < 0).any():
+        raise CypherArgumentError(f"The node property `{name}` is missing on some nodes. {_REMEDY}")
+    return lists
 
 
-def _check_rows(name: str, rows: list[Any], length: int | None, types: set[type]) -> None:
-    if not set(map(type, chain.from_iterable(rows))) <= types:
-        wrong = next(item for row in rows for item in row if type(item) not in types)
-        expected = "numbers" if float in types else "integers"
-        raise CypherTypeError(f"The node property `{name}` must hold {expected}, not {wrong!r}.")
-    if length is not None and (others := set(map(len, rows)) - {length}):
-        raise CypherTypeError(
-            f"The node property `{name}` must have one length on all nodes, not {length} and"
-            f" {min(others)}."
-        )
+# ----------------------------------------------------------------------------- columns
+
+
+def as_column(values: Values, present: Array, budget: Budget) -> Array:
+    """A column with the values where ``present`` is true, and missing values elsewhere."""
+    if isinstance(values, Lists):
+        (lengths, items), start = values, 0
+        budget.charge(_ARRAY_BYTES * len(lengths))
+        values = np.full(len(lengths), None, dtype=object)
+        for position, length in enumerate(lengths.tolist()):
+            if length >= 0:
+                values[position] = items[start : start + length]
+                start += length
+    if len(values) == len(present):
+        return values
+    if values.ndim == 2:
+        values = np.fromiter(values, dtype=object, count=len(values))
+    missing = {"i": _MISSING_INTEGER, "f": np.nan}.get(values.dtype.kind)
+    found = np.full(len(present), missing, dtype=values.dtype)
+    found[present] = values
+    return found
+
+
+def of_column(column: Array) -> Values:
+    """The values of a column in which none is missing."""
+    if column.dtype != object:
+        return column
+    return _as_values(np.fromiter(map(len, column), np.int32, len(column)), _joined(column))
+
+
+def is_present(values: Array) -> Array:
+    """A mask of the values that are not missing."""
+    if values.ndim == 2:
+        return np.ones(len(values), dtype=np.bool_)
+    if values.dtype == object:
+        return np.array([each is not None for each in values], dtype=np.bool_)
+    present: Array = values != _MISSING_INTEGER if values.dtype.kind == "i" else ~np.isnan(values)
+    return present
+
+
+def as_vector(values: Array) -> Vector:
+    """Convert one of the ``pieces`` of some values to a column of Cypher's values."""
+    if values.dtype == object:
+        return objects([None if each is None else each.tolist() for each in values])
+    if values.ndim == 2:
+        return objects(values.tolist())
+    return Vector.of(Kind.INT if values.dtype.kind == "i" else Kind.FLOAT, values)
+
+
+def pieces(*columns: Array) -> Iterator[slice]:
+    """Divide columns of one length into pieces that ``as_vector`` converts in milliseconds."""
+    rows = _CELLS_AT_ONCE
+    for values in columns:
+        if values.ndim == 2:
+            rows = min(rows, CHUNK_ROWS, _CELLS_AT_ONCE // max(values.shape[1], 1))
+        elif values.dtype == object:
+            longest = max([len(each) for each in values if each is not None], default=0)
+            rows = min(rows, CHUNK_ROWS, _CELLS_AT_ONCE // max(longest, 1))
+    rows = max(rows, 1)
+    return (slice(start, start + rows) for start in range(0, len(columns[0]), rows))

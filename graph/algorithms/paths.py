@@ -10,13 +10,13 @@ made of them a chunk at a time, when the rows are taken.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from typing import Any, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, FloatArray, Graph, Options
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import distinct
@@ -24,8 +24,6 @@ from rayft.graph.values.vector import IntArray
 
 __all__ = ["Paths", "breadth_first", "depth_first", "shortest_paths"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 
 # Of a block of searches, which SciPy does without a look at the clock: cells of distances, and how
 # often a node or relationship is looked at.
@@ -50,7 +48,15 @@ def breadth_first(
 
 
 def depth_first(graph: Graph, options: Options, budget: Budget, wanted: Collection[str]) -> Columns:
-    """Traverse the graph depth first, and return the nodes in the order of their visit."""
+    """Traverse the graph depth first, and return the nodes in the order of their visit.
+
+    With ``depth``, only the nodes count that are at most so many steps from the source.
+    """
+    if options.get("depth") is not None:
+        near = np.isin(graph.ids, breadth_first(graph, options, budget, wanted)["node"])
+        kept = near[graph.sources] & near[graph.targets]
+        graph = Graph(graph.ids, graph.sources[kept], graph.targets[kept])
+        options = {**options, "depth": None}
     return _search(graph, options, budget, "depth_first_order")
 
 

@@ -17,30 +17,27 @@ import numpy as np
 from rayft.graph.algorithms.catalogue import (
     ALGORITHMS,
     Algorithm,
-    Columns,
     Job,
     Runner,
     result_bytes,
+    run_charged,
     run_here,
 )
-from rayft.graph.algorithms.node_values import width
+from rayft.graph.algorithms.node_values import read_values
 from rayft.graph.algorithms.options import positions_of, read_options
 from rayft.graph.algorithms.paths import Paths
-from rayft.graph.algorithms.projection import Graph, project
+from rayft.graph.algorithms.projection import Columns, Graph, project
 from rayft.graph.algorithms.vectors import vector_procedures
 from rayft.graph.cypher.analysis.kinds import SUBGRAPH
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.values.references import PathRef
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, Kind, Vector
 
-__all__ = ["algorithm_procedures", "column_vector"]
+__all__ = ["algorithm_procedures"]
 
 _KINDS = {"node": Kind.NODE, "integer": Kind.INT, "float": Kind.FLOAT}
-# Numbers in the lists of one chunk, and the bytes of each as a Python object.
+# Numbers in the lists of one chunk.
 _CHUNK_ITEMS = 1 << 18
-_ITEM_BYTES = 32
-# Nodes whose property is read at one time; each may have a long list.
-_PROPERTY_ROWS = 1_024
 
 
 @dataclass(frozen=True, slots=True)
@@ -246,25 +243,14 @@ def _result(
     if algorithm.properties is not None:
         metric = (options["metric"],) if "metric" in options else ()
         options[algorithm.properties] = [
-            (name, *metric, _node_property(call, graph, name))
+            (name, *metric, read_values(call.root, graph.ids, name, call.budget))
             for name in options[algorithm.properties] or ()
         ]
-    result = runner(Job(algorithm.name, graph, options, wanted | {"summary"}), call.budget)
-    # What the algorithm worked with is free again; its result is not.
-    call.budget.release(call.budget.used_bytes - used)
-    call.budget.charge(result_bytes(result))
+    held = call.budget.used_bytes - used
+    job = Job(algorithm.name, graph, options, wanted | {"summary"})
+    result = run_charged(runner, job, call.budget)
+    call.budget.release(held)
     return result
-
-
-def _node_property(call: Call, graph: Graph, name: str) -> Any:
-    """The values of a property on the nodes of a graph, in a form of ``node_values.py``."""
-    found: list[Any] = []
-    for start in range(0, graph.count, _PROPERTY_ROWS):
-        call.budget.check()
-        values = call.root.node_property(graph.ids[start : start + _PROPERTY_ROWS], name).to_list()
-        call.budget.charge(_ITEM_BYTES * len(values) * (1 + width(values)))
-        found += values
-    return found
 
 
 def _rows_at_once(result: Columns, kinds: Mapping[str, str], wanted: frozenset[str]) -> int:
@@ -282,7 +268,7 @@ def _output(result: Columns, column: str, kind: str, start: int, stop: int) -> V
         parts = np.split(result[column][: ends[stop - 1]], ends[max(start - 1, 0) : stop - 1])
         return Vector.objects([part.tolist() for part in parts[start - stop :]])
     if column in result:
-        return column_vector(kind, result[column], start, stop)
+        return _column_vector(kind, result[column], start, stop)
     # The column of levels is missing unless an option asks for it; the summary has their number.
     return Vector.constant(None if column == "levels" else result["summary"][column], stop - start)
 
@@ -315,7 +301,7 @@ def _length(columns: Columns) -> int:
     return len(next(c for c in columns.values() if isinstance(c, np.ndarray)))
 
 
-def column_vector(kind: str, column: Any, start: int, stop: int) -> Vector:
+def _column_vector(kind: str, column: Any, start: int, stop: int) -> Vector:
     """The rows ``start`` to ``stop`` of a result's column; a row of a matrix becomes a list."""
     if isinstance(column, Paths):
         return Vector.objects(_path_references(column, start, stop))

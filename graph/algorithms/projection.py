@@ -13,7 +13,7 @@ one CALL share a projection (``Call.memo``).
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 
@@ -24,24 +24,32 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
     "BOTH",
     "IN",
     "OUT",
-    "PAGE_ROWS",
     "POSITIONS_MAX",
+    "Columns",
     "FloatArray",
     "Graph",
+    "Options",
     "PositionArray",
     "Rows",
+    "float_values",
     "node_ids",
+    "positions_by_id",
     "project",
+    "read_relationships",
 ]
 
 PositionArray = npt.NDArray[np.int32]
 FloatArray = npt.NDArray[np.float64]
+# What an algorithm takes besides its graph, and what it gives.
+Options = Mapping[str, Any]
+Columns = dict[str, Any]
 
 OUT, IN, BOTH = "OUT", "IN", "BOTH"
 # Relationships read at one time: large enough to hide the cost of calls, small enough that a
@@ -159,18 +167,15 @@ def project(
     if part is not None:
         ids = ids[among(ids, distinct(np.array(part[0], dtype=np.int64)))]
         only = distinct(np.array(part[1], dtype=np.int64))
-    budget.charge(4 * root.next_node_id)
-    positions = np.full(root.next_node_id + 1, -1, dtype=np.int32)
-    positions[ids] = np.arange(len(ids), dtype=np.int32)
-    pages = list(_pages(root, types, positions, weight, relationships, only, budget))
+    readers: dict[str, Callable[[IntArray], Any]] = {}
+    if relationships:
+        readers["ids"] = lambda page: page
+    if weight is not None:
+        readers["weights"] = lambda page: _weights(root.relationship_property(page, weight), weight)
+    positions = positions_by_id(root, ids, budget)
+    sources, targets, found = read_relationships(root, budget, positions, types, readers, only)
     budget.release(4 * root.next_node_id)
-    return Graph(
-        ids,
-        np.concatenate([page[0] for page in pages]),
-        np.concatenate([page[1] for page in pages]),
-        np.concatenate([page[2] for page in pages]) if relationships else None,
-        np.concatenate([page[3] for page in pages]) if weight is not None else None,
-    )
+    return Graph(ids, sources, targets, found.get("ids"), found.get("weights"))
 
 
 def node_ids(root: GraphReads, labels: Sequence[str] | None, budget: Budget) -> IntArray:
@@ -193,19 +198,30 @@ def node_ids(root: GraphReads, labels: Sequence[str] | None, budget: Budget) -> 
     return ids
 
 
-def _pages(
+def positions_by_id(root: GraphReads, ids: IntArray, budget: Budget) -> PositionArray:
+    """For each id of a node its place in ``ids``, or -1."""
+    budget.charge(4 * root.next_node_id)
+    positions = np.full(root.next_node_id + 1, -1, dtype=np.int32)
+    positions[ids] = np.arange(len(ids), dtype=np.int32)
+    return positions
+
+
+def read_relationships(
     root: GraphReads,
-    types: Sequence[str] | None,
-    positions: PositionArray,
-    weight: str | None,
-    relationships: bool,
-    only: IntArray | None,
     budget: Budget,
-) -> Iterator[tuple[PositionArray, PositionArray, IntArray, FloatArray]]:
-    """Sources, targets, ids and weights; the last two are empty where nobody wants them."""
-    none = np.empty(0, dtype=np.int32)
-    no_ids, no_weights = np.empty(0, dtype=np.int64), np.empty(0)
-    yield none, none, no_ids, no_weights
+    positions: PositionArray,
+    types: Sequence[str] | None,
+    readers: Mapping[str, Callable[[IntArray], Any]],
+    only: IntArray | None = None,
+    on_left_out: Callable[[int], None] | None = None,
+) -> tuple[PositionArray, PositionArray, dict[str, Any]]:
+    """The sources and targets of the relationships whose nodes have positions, and more columns.
+
+    Each of ``readers`` makes a column of a page of ids. ``only`` has the only ids that count.
+    ``on_left_out`` gets the first id of a page that is left out.
+    """
+    sources, targets = [np.empty(0, dtype=np.int32)], [np.empty(0, dtype=np.int32)]
+    columns = {name: [read(np.empty(0, dtype=np.int64))] for name, read in readers.items()}
     for type_name in (None,) if types is None else sorted(set(types)):
         start: int | None = 0
         while start is not None:
@@ -213,34 +229,40 @@ def _pages(
             ids, start = root.scan_relationships(type_name, start, PAGE_ROWS)
             if not len(ids):
                 continue
-            from_ids, to_ids = root.relationship_ends(ids)
-            sources, targets = positions[from_ids], positions[to_ids]
-            kept = (sources >= 0) & (targets >= 0)
+            near, far = (positions[ends] for ends in root.relationship_ends(ids))
+            kept = (near >= 0) & (far >= 0)
             if only is not None:
                 kept &= among(ids, only)
             if not kept.all():
-                sources, targets, ids = sources[kept], targets[kept], ids[kept]
-            weights = no_weights
-            if weight is not None:
-                weights = _weights(root.relationship_property(ids, weight), weight)
-            numbers = ids if relationships else no_ids
-            budget.charge(8 * len(ids) + numbers.nbytes + weights.nbytes)
-            yield sources, targets, numbers, weights
+                if on_left_out is not None:
+                    on_left_out(ids[~kept].item(0))
+                near, far, ids = near[kept], far[kept], ids[kept]
+            budget.charge((8 + 8 * len(readers)) * len(ids))
+            sources.append(near)
+            targets.append(far)
+            for name, read in readers.items():
+                columns[name].append(read(ids))
+    joined = {name: np.concatenate(pages) for name, pages in columns.items()}
+    return np.concatenate(sources), np.concatenate(targets), joined
+
+
+def float_values(values: Vector, default: float, error: Callable[[Any], Exception]) -> FloatArray:
+    """Numbers as floats, and nulls as ``default``. Raises ``error(value)`` for any other value."""
+    if values.kind in (Kind.INT, Kind.FLOAT):
+        found = values.data.astype(np.float64)
+        if values.valid is not None:
+            found[~values.valid] = default
+        return found
+    given = boxed(values)
+    for value in given:
+        if value is not None and type(value) not in (int, float):
+            raise error(value)
+    return np.array([default if value is None else value for value in given], dtype=np.float64)
 
 
 def _weights(values: Vector, name: str) -> FloatArray:
-    if values.kind in (Kind.INT, Kind.FLOAT):
-        weights = values.data.astype(np.float64)
-        if values.valid is not None:
-            weights[~values.valid] = 1
-    else:
-        found = values.to_list()
-        wrong = next((v for v in found if v is not None and type(v) not in (int, float)), None)
-        if wrong is not None:
-            raise CypherTypeError(
-                f"The weight of a relationship must be a number, but `{name}` is {wrong!r}."
-            )
-        weights = np.array([1 if v is None else v for v in found], dtype=np.float64)
+    rule = "The weight of a relationship must be a number"
+    weights = float_values(values, 1, lambda v: CypherTypeError(f"{rule}, but `{name}` is {v!r}."))
     if not np.isfinite(weights).all():
         raise CypherArgumentError(f"The weight `{name}` of a relationship is infinite or NaN.")
     return weights

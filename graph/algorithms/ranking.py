@@ -13,14 +13,23 @@ Both look at all relationships for a level only while the searches are at many n
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from functools import cached_property
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.algorithms.projection import BOTH, IN, OUT, FloatArray, Graph, Rows
+from rayft.graph.algorithms.projection import (
+    BOTH,
+    IN,
+    OUT,
+    Columns,
+    FloatArray,
+    Graph,
+    Options,
+    Rows,
+)
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.adjacency import spans
@@ -28,8 +37,6 @@ from rayft.graph.storage.base.distinct import distinct
 
 __all__ = ["betweenness", "closeness", "degree", "pagerank"]
 
-Options = Mapping[str, Any]
-Columns = dict[str, Any]
 
 _Words = npt.NDArray[np.uint64]
 

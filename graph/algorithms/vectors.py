@@ -11,9 +11,11 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.algorithms.projection import FloatArray, project
+from rayft.graph.algorithms.node_values import Lists, read_values
+from rayft.graph.algorithms.projection import FloatArray, node_ids
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.values.cosine import unit_vectors
 from rayft.graph.values.references import NodeRef
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -47,7 +49,7 @@ def vector_procedures() -> tuple[Procedure, ...]:
 
 def _all_pairs(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     (key,) = arguments
-    ids = project(call.root, call.budget, types=()).ids
+    ids = node_ids(call.root, None, call.budget)
     values = call.root.node_property(ids, _name(key))
     ids = ids[~values.null_mask()]
     units = _unit_vectors(call, ids, key)
@@ -89,22 +91,13 @@ def _unit_vectors(call: Call, ids: IntArray, key: str) -> FloatArray:
     Raises:
         CypherTypeError: it is no list of numbers, or not as long as the others.
     """
-    values = call.root.node_property(ids, key).to_list()
-    width = len(values[0]) if values and type(values[0]) is list else 0
-    for start, value in enumerate(values):
-        if start % 4096 == 0:
-            call.budget.check()
-        if type(value) is not list or not all(type(item) in (int, float) for item in value):
-            raise CypherTypeError(f"`{key}` must be a list of numbers on each node, not {value!r}.")
-        if len(value) != width:
-            raise CypherTypeError(
-                f"`{key}` must have one length on all nodes, not {width} and {len(value)}."
-            )
-    call.budget.charge(24 * width * len(values))
-    rows = np.array(values, dtype=np.float64).reshape(len(values), width)
-    lengths = np.sqrt((rows * rows).sum(axis=1, keepdims=True))
-    units: FloatArray = np.divide(rows, lengths, out=np.zeros_like(rows), where=lengths > 0)
-    return units
+    values = read_values(call.root, ids, key, call.budget)
+    if not len(ids):
+        return np.empty((0, 0))
+    if isinstance(values, Lists) or values.ndim != 2:
+        raise CypherTypeError(f"`{key}` must be a list of numbers with one length on all nodes.")
+    call.budget.charge(16 * values.size)
+    return np.nan_to_num(unit_vectors(values.astype(np.float64, copy=False)), copy=False)
 
 
 def _chunk(first: IntArray, second: IntArray, scores: FloatArray) -> Chunk:

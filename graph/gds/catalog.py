@@ -15,7 +15,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import GraphError
 from rayft.graph.gds.configuration import refusal
-from rayft.graph.gds.projection import Projection
+from rayft.graph.gds.packed_projection import Projection
 from rayft.graph.storage.projections import Action, CatalogChange, StoredProjection
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.temporal.values import epoch_nanos

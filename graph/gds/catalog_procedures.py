@@ -12,11 +12,11 @@ from rayft.graph.gds import catalog, native_projection
 from rayft.graph.gds.catalog import UserCatalog
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.cypher_projection import project_by_queries
+from rayft.graph.gds.declaring import CATALOG, Rows, procedure, readable_size
 from rayft.graph.gds.estimates import ESTIMATE, estimate_projection
 from rayft.graph.gds.names import PROJECT
-from rayft.graph.gds.projection import Projection
+from rayft.graph.gds.packed_projection import Projection
 from rayft.graph.gds.statistics import centrality_distribution
-from rayft.graph.gds.tables import CATALOG, Rows, procedure, readable_size
 from rayft.graph.storage.projections import StoredProjection
 from rayft.graph.values.temporal.values import date_time_of_instant
 

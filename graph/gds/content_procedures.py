@@ -7,6 +7,7 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.algorithms.node_values import as_vector, pieces
 from rayft.graph.algorithms.options import Option
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.gds import catalog
@@ -20,13 +21,12 @@ from rayft.graph.gds.configuration import (
     refusal,
     shown,
 )
+from rayft.graph.gds.declaring import CATALOG, DATABASE, Rows, procedure
 from rayft.graph.gds.draft import AGGREGATIONS, aggregated
 from rayft.graph.gds.jobs import running
-from rayft.graph.gds.node_values import as_vector, pieces
+from rayft.graph.gds.packed_projection import ALL, PROPERTY, TYPE, Projection, type_part
 from rayft.graph.gds.parts import Array
-from rayft.graph.gds.projection import ALL, PROPERTY, TYPE, Projection, type_part
 from rayft.graph.gds.results import MUTATED, check_new_type, chunks_of
-from rayft.graph.gds.tables import CATALOG, DATABASE, Rows, procedure
 from rayft.graph.gds.writing import check_writable, write_node_property, write_relationships
 from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk, Vector

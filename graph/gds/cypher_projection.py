@@ -14,6 +14,7 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.algorithms.node_values import ValuesBuilder
 from rayft.graph.cypher.apoc.support.statements import run_statement
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState
 from rayft.graph.cypher.operators.base import Execution
@@ -29,12 +30,11 @@ from rayft.graph.gds.configuration import (
     refusal,
     shown,
 )
-from rayft.graph.gds.draft import Draft, relationship_values
+from rayft.graph.gds.draft import Draft, relationship_values, unfit_property
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.names import PROJECT
-from rayft.graph.gds.node_values import ValuesBuilder
+from rayft.graph.gds.packed_projection import ALL, Relationships
 from rayft.graph.gds.parts import Array
-from rayft.graph.gds.projection import ALL, Relationships
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.values.references import NodeRef, boxed, objects, tighten
 from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
@@ -146,7 +146,7 @@ class RowCollector:
         waiting, self._waiting = self._waiting, []
         numbers = np.arange(len(self._described) - len(waiting), len(self._described))
         for key in dict.fromkeys(key for each in waiting for key in each):
-            builder = self._values.setdefault(key, ValuesBuilder(key, self._budget))
+            builder = self._values.setdefault(key, ValuesBuilder(key, self._budget, unfit_property))
             builder.put(numbers, tighten([each.get(key) for each in waiting]))
         for links in self._types.values():
             count = len(links.waiting)

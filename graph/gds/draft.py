@@ -7,24 +7,25 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.algorithms.node_values import ValuesBuilder
+from rayft.graph.algorithms.projection import float_values
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.errors import GraphError
 from rayft.graph.gds import catalog
 from rayft.graph.gds.configuration import refusal, shown
-from rayft.graph.gds.node_values import ValuesBuilder
-from rayft.graph.gds.parts import Array
-from rayft.graph.gds.projection import (
+from rayft.graph.gds.packed_projection import (
     Relationships,
     label_part,
     nodes_part,
     property_part,
     type_part,
 )
-from rayft.graph.values.references import boxed
+from rayft.graph.gds.parts import Array
 from rayft.graph.values.semantics import type_name
-from rayft.graph.values.vector import Kind, Vector
+from rayft.graph.values.vector import Vector
 
-__all__ = ["AGGREGATIONS", "Draft", "aggregated", "relationship_values"]
+__all__ = ["AGGREGATIONS", "Draft", "aggregated", "relationship_values", "unfit_property"]
 
 AGGREGATIONS = ("DEFAULT", "NONE", "SINGLE", "SUM", "MIN", "MAX", "COUNT")
 _REDUCTIONS = {"SUM": np.add, "COUNT": np.add, "MIN": np.fmin, "MAX": np.fmax}
@@ -52,7 +53,7 @@ class Draft:
     def add_property(self, name: str, labels: Sequence[str], builder: ValuesBuilder) -> None:
         """Add a property of the nodes that have one of ``labels``."""
         present = np.logical_or.reduce([self._members[label] for label in labels])
-        values = builder.build(len(self.ids))[present]
+        values = builder.build(present)
         self._parts |= property_part(name, labels, values, _FROM_DATABASE, self._budget)
 
     def add_type(self, name: str, relationships: Relationships) -> None:
@@ -72,20 +73,21 @@ class Draft:
         catalog.create(self._execution, name, parts)
 
 
+def unfit_property(name: str, value: Any) -> GraphError:
+    """The error for a value of a node property that a projection cannot have."""
+    found = "a List of other values" if type(value) in (list, tuple) else type_name(value)
+    if type(value) in (int, float):
+        found = "a number beside other values"
+    return refusal(
+        f"The node property `{name}` cannot be projected: its values must all be numbers, or all "
+        f"be lists of numbers, but one is {found}."
+    )
+
+
 def relationship_values(values: Vector, name: str, default: float) -> Array:
     """Convert the values of a relationship property to floats. Raises ``GraphError``."""
-    if values.kind in (Kind.INT, Kind.FLOAT):
-        found = values.data.astype(np.float64)
-        found[values.null_mask()] = default
-        return found
-    given = boxed(values)
-    for value in given:
-        if value is not None and type(value) not in (int, float):
-            raise refusal(
-                f"The relationship property `{name}` cannot be projected: its values must be "
-                f"numbers, but one is {type_name(value)}."
-            )
-    return np.array([default if value is None else value for value in given], dtype=np.float64)
+    rule = f"The relationship property `{name}` cannot be projected: its values must be numbers"
+    return float_values(values, default, lambda v: refusal(f"{rule}, but one is {type_name(v)}."))
 
 
 def aggregated(given: Relationships, ways: Mapping[str, str], budget: Budget) -> Relationships:

@@ -10,13 +10,13 @@ import numpy as np
 from rayft.graph.algorithms.catalogue import Job
 from rayft.graph.algorithms.projection import POSITIONS_MAX, Graph
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.gds.algorithms import GdsAlgorithm, similarity_properties
+from rayft.graph.gds.adapters import GdsAlgorithm, similarity_properties
 from rayft.graph.gds.catalog import UserCatalog
 from rayft.graph.gds.configuration import Configuration, option, read_configuration
+from rayft.graph.gds.declaring import Rows, readable_size
+from rayft.graph.gds.invocation import WEIGHT, job_options
 from rayft.graph.gds.native_projection import counts_of, native_configuration
-from rayft.graph.gds.projection import Selection
-from rayft.graph.gds.run import WEIGHT, job_options
-from rayft.graph.gds.tables import Rows, readable_size
+from rayft.graph.gds.packed_projection import Selection
 
 __all__ = ["ESTIMATE", "estimate_projection", "estimate_run"]
 

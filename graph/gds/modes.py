@@ -8,7 +8,7 @@ from typing import Any
 from rayft.graph.algorithms.catalogue import Runner
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.gds import catalog
-from rayft.graph.gds.algorithms import GDS_ALGORITHMS, GdsAlgorithm
+from rayft.graph.gds.adapters import GDS_ALGORITHMS, GdsAlgorithm
 from rayft.graph.gds.configuration import (
     COMMON,
     CONCURRENCY,
@@ -18,12 +18,11 @@ from rayft.graph.gds.configuration import (
     read_configuration,
     shown,
 )
+from rayft.graph.gds.declaring import CATALOG, DATABASE, Rows, procedure
 from rayft.graph.gds.estimates import ESTIMATE, estimate_run
+from rayft.graph.gds.invocation import Invocation
 from rayft.graph.gds.jobs import running
-from rayft.graph.gds.projection import Selection
-from rayft.graph.gds.results import PathResult
-from rayft.graph.gds.run import Run
-from rayft.graph.gds.tables import CATALOG, DATABASE, Rows, procedure
+from rayft.graph.gds.packed_projection import Selection
 from rayft.graph.gds.writing import check_writable
 
 __all__ = ["mode_procedures"]
@@ -45,9 +44,8 @@ _TIMES = ("preProcessingMillis", "computeMillis", "postProcessingMillis")
 def mode_procedures(runner: Runner) -> Iterator[Procedure]:
     """The procedures of all algorithms. ``runner`` runs their jobs."""
     for algorithm in GDS_ALGORITHMS:
-        for mode in _MODES:
-            if mode != "stats" or algorithm.form is not PathResult:
-                yield from _Mode(algorithm, mode, runner).procedures()
+        for mode in algorithm.form.MODES:
+            yield from _Mode(algorithm, mode, runner).procedures()
 
 
 class _Mode:
@@ -107,7 +105,7 @@ class _Mode:
                 check_writable(projection)
             times = {"preProcessingMillis": job.lap_ms(), "postProcessingMillis": 0}
             streams = mode == "stream"
-            run = Run(
+            run = Invocation(
                 call, self._runner, algorithm.entry, selection, configuration, passed, streams
             )
             used = call.budget.used_bytes - _shared_bytes(call)

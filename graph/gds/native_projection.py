@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 import numpy as np
 
+from rayft.graph.algorithms.node_values import ValuesBuilder
 from rayft.graph.algorithms.options import Option
-from rayft.graph.algorithms.projection import PAGE_ROWS, node_ids
+from rayft.graph.algorithms.projection import node_ids, positions_by_id, read_relationships
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.gds.catalog import UserCatalog
@@ -28,15 +30,19 @@ from rayft.graph.gds.configuration import (
     refusal,
     shown,
 )
-from rayft.graph.gds.draft import AGGREGATIONS, Draft, aggregated, relationship_values
+from rayft.graph.gds.draft import (
+    AGGREGATIONS,
+    Draft,
+    aggregated,
+    relationship_values,
+    unfit_property,
+)
 from rayft.graph.gds.jobs import running
 from rayft.graph.gds.names import PROJECT
-from rayft.graph.gds.node_values import ValuesBuilder
+from rayft.graph.gds.packed_projection import ALL, Relationships
 from rayft.graph.gds.parts import Array
-from rayft.graph.gds.projection import ALL, Relationships
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values.vector import CHUNK_ROWS
 
 __all__ = ["counts_of", "native_configuration", "project"]
 
@@ -61,8 +67,6 @@ _TYPE = (
 )
 _NODE_PROPERTY = (option("property", "string"), option("defaultValue", "any"))
 _RELATIONSHIP_PROPERTY = (*_NODE_PROPERTY, _AGGREGATION)
-# Lists are read as Python objects, which a thousand embeddings make many enough.
-_NODE_PAGE_ROWS = CHUNK_ROWS // 8
 
 
 def native_configuration(nodes: Any, relationships: Any, given: Any) -> Configuration:
@@ -150,9 +154,7 @@ def project(
     _check_names(root, configuration)
     with running(execution, "Loading", configuration) as job:
         draft = _read_nodes(execution, configuration["nodeProjection"])
-        budget.charge(4 * root.next_node_id)
-        positions = np.full(root.next_node_id + 1, -1, dtype=np.int32)
-        positions[draft.ids] = np.arange(len(draft.ids), dtype=np.int32)
+        positions = positions_by_id(root, draft.ids, budget)
         types = configuration["relationshipProjection"]
         for done, (type_name, entry) in enumerate(types.items()):
             budget.progress = (done + 1) / (len(types) + 1)
@@ -181,11 +183,8 @@ def _read_nodes(execution: Execution, labels: Entries) -> Draft:
         positions = np.searchsorted(draft.ids, ids)
         draft.add_label(label, positions)
         for name, entry in labels[label]["properties"].items():
-            builder = builders.setdefault(name, ValuesBuilder(name, budget))
-            for start in range(0, len(ids), _NODE_PAGE_ROWS):
-                page = slice(start, start + _NODE_PAGE_ROWS)
-                values = root.node_property(ids[page], entry["property"])
-                builder.put(positions[page], values, entry["defaultValue"])
+            builder = builders.setdefault(name, ValuesBuilder(name, budget, unfit_property))
+            builder.read(root, ids, positions, entry["property"], entry["defaultValue"])
     for name, builder in builders.items():
         having = [label for label, entry in labels.items() if name in entry["properties"]]
         draft.add_property(name, having, builder)
@@ -196,38 +195,26 @@ def _read_type(
     root: GraphReads, budget: Budget, positions: Array, entry: Configuration, strict: bool
 ) -> Relationships:
     ways = _aggregations(entry)
-    sources, targets = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
-    values: dict[str, list[Array]] = {name: [np.empty(0)] for name in ways}
-    start: int | None = 0
-    while start is not None:
-        budget.check()
-        type_name = None if entry["type"] == "*" else entry["type"]
-        ids, start = root.scan_relationships(type_name, start, PAGE_ROWS)
-        if not len(ids):
-            continue
-        near, far = (positions[ends] for ends in root.relationship_ends(ids))
-        kept = (near >= 0) & (far >= 0)
-        if strict and not kept.all():
-            raise refusal(
-                f"The relationship with id {ids[~kept][0]} has a node that is not projected. Add "
-                "its label to the node projection, or set `validateRelationships` to false."
-            )
-        ids = ids[kept]
-        budget.charge((8 + 8 * len(ways)) * len(ids))
-        sources.append(near[kept])
-        targets.append(far[kept])
-        for name, way in ways.items() if len(ids) else ():
-            values[name].append(_read_values(root, ids, entry["properties"][name], way))
+    readers = {
+        name: partial(_read_values, root, entry["properties"][name], way)
+        for name, way in ways.items()
+    }
+    types = None if entry["type"] == "*" else [entry["type"]]
+    sources, targets, values = read_relationships(
+        root, budget, positions, types, readers, on_left_out=_refuse_left_out if strict else None
+    )
     if entry["orientation"] == "REVERSE":
         sources, targets = targets, sources
-    found = Relationships(
-        np.concatenate(sources),
-        np.concatenate(targets),
-        {name: np.concatenate(pages) for name, pages in values.items()},
-        entry["orientation"] == "UNDIRECTED",
-    )
+    found = Relationships(sources, targets, values, entry["orientation"] == "UNDIRECTED")
     merges = {entry["aggregation"], *ways.values()} - {"DEFAULT", "NONE"}
     return aggregated(found, ways, budget) if merges else found
+
+
+def _refuse_left_out(number: int) -> None:
+    raise refusal(
+        f"The relationship with id {number} has a node that is not projected. Add its label to "
+        "the node projection, or set `validateRelationships` to false."
+    )
 
 
 def _aggregations(entry: Configuration) -> dict[str, str]:
@@ -247,7 +234,7 @@ def _aggregations(entry: Configuration) -> dict[str, str]:
     return ways
 
 
-def _read_values(root: GraphReads, ids: Array, entry: Configuration, way: str) -> Array:
+def _read_values(root: GraphReads, entry: Configuration, way: str, ids: Array) -> Array:
     key, default = entry["property"], entry["defaultValue"]
     if key == "*":
         return np.ones(len(ids))

@@ -12,9 +12,9 @@ from rayft.graph.cypher.procedures.schema_show import signature
 from rayft.graph.cypher.procedures.tool_procedures import of_gateways
 from rayft.graph.gds.catalog_procedures import CATALOG_PROCEDURES
 from rayft.graph.gds.content_procedures import CONTENT_PROCEDURES
+from rayft.graph.gds.declaring import Rows, procedure
 from rayft.graph.gds.modes import mode_procedures
 from rayft.graph.gds.names import GDS, PROGRESS_COLUMNS, VERSION
-from rayft.graph.gds.tables import Rows, procedure
 
 __all__ = ["gds_procedures"]
 

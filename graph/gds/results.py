@@ -1,32 +1,33 @@
-"""The three forms of an algorithm's result, and what each does in each mode.
+"""The forms of an algorithm's result, and what each does in each mode.
 
-A result has a value for each node, pairs of similar nodes, or paths. Each form knows the options
-and the columns that a mode adds, so an algorithm only says which form it has.
+A result has a value for each node, pairs of similar nodes, paths, or a traversal. Each form knows
+its modes, and the options and columns that they add, so an algorithm only says which form it has.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
+from itertools import repeat
 from typing import Any, ClassVar
 
 import numpy as np
 
+from rayft.graph.algorithms.node_values import as_vector, pieces
 from rayft.graph.algorithms.options import Option
 from rayft.graph.cypher.apoc.creation import virtual_relationship_of
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.gds.configuration import Configuration, option, refusal
-from rayft.graph.gds.node_values import as_vector, pieces
-from rayft.graph.gds.parts import Array
-from rayft.graph.gds.projection import (
+from rayft.graph.gds.packed_projection import (
     Projection,
     Relationships,
     Selection,
     property_part,
     type_part,
 )
+from rayft.graph.gds.parts import Array
 from rayft.graph.gds.writing import write_node_property, write_relationships
-from rayft.graph.values.references import NodeRef, PathRef, objects
+from rayft.graph.values.references import NodeRef, PathRef, objects, tighten
 from rayft.graph.values.vector import Chunk
 
 __all__ = [
@@ -35,11 +36,14 @@ __all__ = [
     "PairResult",
     "PathResult",
     "Result",
+    "TraversalResult",
     "check_new_type",
     "chunks_of",
 ]
 
 MUTATED = "TRANSIENT"
+_ALL_MODES = ("stream", "stats", "mutate", "write")
+_STEP_BYTES = 300  # of a virtual relationship in a path
 
 
 def chunks_of(call: Call, columns: Mapping[str, Array]) -> Iterator[Chunk]:
@@ -67,6 +71,7 @@ class Result:
     columns: dict[str, Array]
     statistics: dict[str, Any] = field(default_factory=dict)
 
+    MODES: ClassVar[tuple[str, ...]] = ("stream",)
     # The column that counts what the modes write and mutate have added.
     WRITTEN: ClassVar[str] = "relationshipsWritten"
 
@@ -116,6 +121,7 @@ class NodeResult(Result):
 
     stored: str = ""
 
+    MODES = _ALL_MODES
     WRITTEN: ClassVar[str] = "nodePropertiesWritten"
 
     @staticmethod
@@ -145,6 +151,8 @@ class NodeResult(Result):
 class PairResult(Result):
     """Pairs of nodes with their similarity."""
 
+    MODES = _ALL_MODES
+
     @staticmethod
     def options(mode: str) -> tuple[Option, ...]:
         return (*Result.options(mode), option(f"{mode}Property", "string"))
@@ -159,6 +167,8 @@ class PairResult(Result):
 class PathResult(Result):
     """Paths. As in GDS, the column ``path`` has virtual relationships, each with its own cost."""
 
+    MODES = ("stream", "mutate", "write")
+
     @staticmethod
     def options(mode: str) -> tuple[Option, ...]:
         details = (option("writeNodeIds", "boolean", False), option("writeCosts", "boolean", False))
@@ -171,7 +181,14 @@ class PathResult(Result):
         for piece in pieces(self.columns["nodeIds"]):
             vectors = {name: as_vector(values[piece]) for name, values in self.columns.items()}
             rows = zip(*(vectors[k].to_list() for k in ("index", "nodeIds", "costs")), strict=True)
-            vectors["path"] = objects([_path(call, *row) for row in rows])
+            vectors["path"] = objects(
+                [
+                    _path(
+                        call, nodes, f"PATH_{index}", [{"cost": c} for c in np.diff(costs).tolist()]
+                    )
+                    for index, nodes, costs in rows
+                ]
+            )
             yield Chunk(vectors, len(vectors["path"]))
 
     def _relationships(
@@ -185,15 +202,33 @@ class PathResult(Result):
         return columns["sourceNode"], columns["targetNode"], properties
 
 
-def _path(call: Call, index: int, nodes: list[int], costs: list[float]) -> PathRef | None:
-    """A path through these nodes; null if the database does not have all of them."""
+class TraversalResult(Result):
+    """The nodes of a search in the order of their visit, in the column ``nodeIds``."""
+
+    MODES = ("stream", "stats", "mutate")
+
+    def stream(self, call: Call) -> Iterator[Chunk]:
+        nodes = self.columns["nodeIds"].tolist()
+        vectors = {"sourceNode": tighten(nodes[:1]), "nodeIds": objects([nodes])}
+        if "path" in call.wanted:
+            call.budget.charge(_STEP_BYTES * len(nodes))
+            vectors["path"] = objects([_path(call, nodes, "NEXT", repeat(None))])
+        yield Chunk(vectors, 1)
+
+    def _relationships(
+        self, mode: str, configuration: Configuration
+    ) -> tuple[Array, Array, dict[str, Array]]:
+        nodes = self.columns["nodeIds"]
+        return nodes[:-1], nodes[1:], {}
+
+
+def _path(call: Call, nodes: list[int], kind: str, properties: Iterable[Any]) -> PathRef | None:
+    """A path of virtual relationships; null if the database does not have all of its nodes."""
     context = call.execution.context
     if not context.root.nodes_alive(np.array(nodes)).all():
         return None
     steps = [
-        virtual_relationship_of(
-            context, NodeRef(near), f"PATH_{index}", {"cost": cost}, NodeRef(far)
-        )
-        for near, far, cost in zip(nodes, nodes[1:], np.diff(costs).tolist(), strict=False)
+        virtual_relationship_of(context, NodeRef(near), kind, held, NodeRef(far))
+        for near, far, held in zip(nodes, nodes[1:], properties, strict=False)
     ]
     return PathRef(tuple(nodes), tuple([step.id for step in steps]), tuple(steps))

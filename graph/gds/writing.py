@@ -11,11 +11,11 @@ from dataclasses import replace
 
 import numpy as np
 
+from rayft.graph.algorithms.node_values import as_vector, is_present, pieces
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.gds.configuration import refusal
-from rayft.graph.gds.node_values import as_vector, is_present, pieces
+from rayft.graph.gds.packed_projection import Projection
 from rayft.graph.gds.parts import Array
-from rayft.graph.gds.projection import Projection
 from rayft.graph.storage.entity_changes import NewNode
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet

@@ -11,7 +11,7 @@ from random import Random
 
 from rayft.graph.cypher.procedures.procedures import Procedure
 from rayft.graph.engine import Engine
-from rayft.graph.gds.algorithms import GDS_ALGORITHMS
+from rayft.graph.gds.adapters import GDS_ALGORITHMS
 from rayft.graph.rights import Right
 
 __all__ = ["PROCEDURES", "call_of", "formed"]

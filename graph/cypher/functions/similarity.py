@@ -14,7 +14,8 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.functions.definition import Family, argument_error, expect_list, wrong_type
-from rayft.graph.cypher.functions.vectors import FloatArray, by_matrices, cosines
+from rayft.graph.cypher.functions.vectors import FloatArray, by_matrices
+from rayft.graph.values.cosine import cosines
 from rayft.graph.values.number_vectors import NumberVector
 
 __all__ = ["FAMILY"]

@@ -24,6 +24,7 @@ from rayft.graph.cypher.functions.definition import (
 )
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherTypeError, GraphError
+from rayft.graph.values.cosine import cosines, similarities
 from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     DIMENSIONS_MAX,
@@ -35,7 +36,7 @@ from rayft.graph.values.number_vectors import (
 from rayft.graph.values.packed_lists import PackedLists
 from rayft.graph.values.vector import Kind, Vector
 
-__all__ = ["FAMILY", "FloatArray", "by_matrices", "cosines"]
+__all__ = ["FAMILY", "FloatArray", "by_matrices"]
 
 FAMILY = Family()
 FAMILY.describe(
@@ -65,15 +66,8 @@ Measure = Callable[[FloatArray, FloatArray], FloatArray]
 _MATRIX_NUMBERS = 65_536
 
 
-def cosines(a: FloatArray, b: FloatArray) -> FloatArray:
-    """The cosine of each row's angle, from -1 to 1; NaN for a zero vector."""
-    lengths = np.sqrt((a * a).sum(axis=-1)) * np.sqrt((b * b).sum(axis=-1))
-    found: FloatArray = np.clip((a * b).sum(axis=-1) / lengths, -1, 1)
-    return found
-
-
 def _cosine(a: FloatArray, b: FloatArray) -> FloatArray:
-    return (1 + cosines(a, b)) / 2
+    return similarities(cosines(a, b))
 
 
 def _euclidean(a: FloatArray, b: FloatArray) -> FloatArray:

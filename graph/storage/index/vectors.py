@@ -22,6 +22,7 @@ from rayft.graph.storage.base.keys import Key
 from rayft.graph.storage.index.entries import GARBAGE_SPARE, Index
 from rayft.graph.storage.index.neighbours import Floats, Found, SavedNeighbours, Space
 from rayft.graph.storage.schema import IndexInfo
+from rayft.graph.values.cosine import similarities, unit_vectors
 from rayft.graph.values.number_vectors import DIMENSIONS_MAX, numbers_of
 from rayft.graph.values.vector import BoolArray, Vector
 
@@ -95,9 +96,7 @@ class VectorIndex(Index):
         """Normalise each row of a matrix. A row without a direction becomes NaN."""
         wide = numbers.astype(np.float64)
         with np.errstate(all="ignore"):
-            if self.cosine:
-                wide /= np.sqrt(np.einsum("ij,ij->i", wide, wide))[:, np.newaxis]
-            return wide.astype(np.float32)
+            return (unit_vectors(wide) if self.cosine else wide).astype(np.float32)
 
     # writes
 
@@ -142,7 +141,7 @@ class VectorIndex(Index):
     def scores(self, vector: Floats, others: Floats) -> Floats:
         """The similarity of each of ``others`` to ``vector``, from 0 to 1, as in Neo4j."""
         if self.cosine:
-            found = (1 + np.clip(others @ vector, -1, 1)) / 2
+            found = similarities(others @ vector)
         else:
             apart = others - vector
             found = 1 / (1 + np.einsum("ij,ij->i", apart, apart))

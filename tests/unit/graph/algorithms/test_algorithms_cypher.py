@@ -207,7 +207,7 @@ def test_similarity_of_vectors() -> None:
 
 
 @pytest.mark.parametrize(
-    ("value", "message"), [("[1, 2]", "one length"), ("7", "list of num"), ("['a']", "list of num")]
+    ("value", "message"), [("[1, 2]", "one length"), ("7", "list on all"), ("['a']", "not 'a'")]
 )
 def test_what_is_no_vector_is_refused(value: str, message: str) -> None:
     with pytest.raises(CypherTypeError, match=message):

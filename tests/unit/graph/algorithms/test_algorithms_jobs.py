@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 from collections.abc import Callable
 from itertools import islice, pairwise
 from typing import Any
@@ -468,7 +467,7 @@ def test_knn_names_the_property_that_it_cannot_use(metric: str, values: Any, mes
 HEAVY = {
     "leiden": {"intermediate": True},
     "fastRP": {"dimension": 64},
-    "knn": {"properties": [("p", "DEFAULT", [random.Random(n).random() for n in range(300)])]},
+    "knn": {"properties": [("p", "DEFAULT", np.random.default_rng(1).random(300))]},
     "yens": {"sources": [0], "targets": [1], "k": 5},
 }
 

@@ -9,8 +9,8 @@ from gds_support import ENGINE, Database
 
 from rayft.graph.cypher.runtime.budget import Caller
 from rayft.graph.errors import GraphError, LimitError
-from rayft.graph.gds.algorithms import GDS_ALGORITHMS
-from rayft.graph.gds.results import PathResult
+from rayft.graph.gds.adapters import GDS_ALGORITHMS
+from rayft.graph.gds.results import Result
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.read_set import read_set_of
 
@@ -338,9 +338,9 @@ def test_any_value_of_any_option_gives_a_result_or_an_error_for_the_client(algor
     needed = {"nodeProperties": "v", "embeddingDimension": 2, "k": 1}
     known = [each.name for each in algorithm.options]
     usual = {key: needed.get(key, 0) for key in known if key in (*algorithm.required, "targetNode")}
-    mode = f"{algorithm.name}.{'stream' if algorithm.form is PathResult else 'stats'}"
-    assert database.call(mode, **usual)
-    assert algorithm.form is PathResult or database.call(mode, "empty", **usual)
+    mode = f"{algorithm.name}.{'stats' if algorithm.statistics else 'stream'}"
+    assert database.call(mode, **usual) or algorithm.form is Result
+    assert not algorithm.statistics or database.call(mode, "empty", **usual)
     for key in known:
         for value in (-1, 2**62, 1e308, math.nan, "v", [], [[]], [None], {"v": 1}, True):
             try:

@@ -10,7 +10,8 @@ import numpy as np
 import pytest
 from gds_support import Database
 
-from rayft.graph.gds.algorithms import GDS_ALGORITHMS
+from rayft.graph.errors import GraphError
+from rayft.graph.gds.adapters import GDS_ALGORITHMS
 from rayft.graph.gds.results import NodeResult, PairResult, PathResult
 
 nx = pytest.importorskip("networkx")
@@ -192,6 +193,55 @@ def test_paths(both):
     assert [row["nodeIds"] for row in rows] == list(expected)
 
 
+def test_all_pairs(both):
+    database, graph = both
+    rows = database.call("allShortestPaths.stream", relationshipWeightProperty="w")
+    costs = nx.all_pairs_dijkstra_path_length(graph)
+    assert {(r["sourceNodeId"], r["targetNodeId"]): r["distance"] for r in rows} == pytest.approx(
+        {(a, b): cost for a, found in costs for b, cost in found.items() if a != b}
+    )
+
+
+@pytest.mark.parametrize("name", ["bfs", "dfs"])
+@pytest.mark.parametrize("depth", [None, 0, 2])
+def test_traversals(both, name, depth):
+    database, graph = both
+    source = max(graph, key=lambda node: len(graph[node]))
+    near = nx.single_source_shortest_path_length(graph, source, depth)
+    ordered = nx.DiGraph()
+    ordered.add_node(source)
+    ordered.add_edges_from(sorted(graph.to_directed().subgraph(near).edges, reverse=name == "dfs"))
+    expected = [source, *(node for _, node in getattr(nx, f"{name}_edges")(ordered, source))]
+    settings = {"sourceNode": source, "maxDepth": depth}
+    (row,) = database.call(f"{name}.stream", **settings)
+    assert (row["sourceNode"], row["nodeIds"]) == (source, expected)
+    assert [node.id for node in row["path"].nodes] == expected
+    assert all(step.type == "NEXT" for step in row["path"].relationships)
+    (row,) = database.call(f"{name}.stream", targetNodes=expected[3:][::-1], **settings)
+    assert row["nodeIds"] == expected[:4]
+    kind = f"{name}{depth}"
+    (summary,) = database.call(f"{name}.mutate", mutateRelationshipType=kind, **settings)
+    added = f"CALL gds.graph.relationships.stream('g', ['{kind}']) YIELD sourceNodeId, targetNodeId"
+    assert sorted(database.tuples(added)) == sorted(itertools.pairwise(expected))
+    assert summary["relationshipsWritten"] == len(expected) - 1
+    database.run("CALL gds.graph.relationships.drop('g', $kind)", kind=kind)
+    assert database.call(f"{name}.stats", **settings)[0]["configuration"]["sourceNode"] == source
+    assert database.call(f"{name}.stream.estimate", **settings)[0]["nodeCount"] == NODES
+
+
+def test_a_topological_order_leaves_cycles_out(undirected):
+    database = Database(
+        "CREATE (a), (b), (c), (d), (e), (c)-[:R]->(b)-[:R]->(a), (c)-[:R]->(a), "
+        "(a)-[:R]->(d)-[:R]->(d)-[:R]->(e)",
+        "CALL gds.graph.project('g', '*', 'R')",
+    )
+    found = database.values("dag.topologicalSort", computeMaxDistanceFromSource=True)
+    assert list(found.items()) == [(2, 0.0), (1, 1.0), (0, 2.0)]
+    assert database.values("dag.topologicalSort") == dict.fromkeys(found)
+    with pytest.raises(GraphError, match="needs directed"):
+        undirected[0].values("dag.topologicalSort")
+
+
 NEEDED = {
     "fastRP": {"embeddingDimension": 8, "featureProperties": ["v"], "propertyRatio": 0.5},
     "knn": {"nodeProperties": {"v": "EUCLIDEAN"}, "topK": 2},
@@ -199,9 +249,10 @@ NEEDED = {
     "allShortestPaths.dijkstra": {"sourceNode": 0},
     "shortestPath.yens": {"sourceNode": 0, "targetNode": 2, "k": 3},
 }
+WRITING = [each for each in GDS_ALGORITHMS if "write" in each.form.MODES]
 
 
-@pytest.mark.parametrize("algorithm", GDS_ALGORITHMS, ids=lambda each: each.name)
+@pytest.mark.parametrize("algorithm", WRITING, ids=lambda each: each.name)
 def test_write_and_mutate_store_what_stream_gives(undirected, algorithm):
     database, _ = undirected
     name, needed = algorithm.name, NEEDED.get(algorithm.name, {})

@@ -30,7 +30,7 @@ from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.procedures.procedures import Procedure
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
-from rayft.graph.gds.algorithms import GDS_ALGORITHMS
+from rayft.graph.gds.adapters import GDS_ALGORITHMS
 from rayft.graph.rights import Right
 from rayft.graph.storage.store import IdAllocator, Root
 

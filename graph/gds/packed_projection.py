@@ -21,10 +21,10 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.algorithms import node_values
 from rayft.graph.algorithms.projection import POSITIONS_MAX, Graph
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import LimitError
-from rayft.graph.gds import node_values
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.parts import Array, Part, pack
 from rayft.graph.storage.projections import StoredProjection
@@ -96,11 +96,19 @@ def label_part(label: str, members: Array, budget: Budget) -> dict[str, bytes]:
 
 
 def property_part(
-    name: str, labels: Sequence[str], values: Array, state: str, budget: Budget
+    name: str, labels: Sequence[str], values: node_values.Values, state: str, budget: Budget
 ) -> dict[str, bytes]:
     """The part of a node property; ``values`` are those of the nodes with one of ``labels``."""
-    arrays = node_values.as_arrays(values)
-    header = {"labels": list(labels), "type": node_values.type_of(arrays), "state": state}
+    if isinstance(values, node_values.Lists):
+        arrays = {"values": values.items if len(values.items) else np.empty(0)}
+        arrays["lengths"] = values.lengths
+    elif values.shape[1:] == (0,):
+        arrays = {"values": np.empty(0), "lengths": np.zeros(len(values), np.int32)}
+    else:
+        arrays = {"values": values}
+    number = "Integer" if arrays["values"].dtype.kind == "i" else "Float"
+    kind = f"List of {number}" if node_values.holds_lists(values) else number
+    header = {"labels": list(labels), "type": kind, "state": state}
     return {PROPERTY + name: pack(header, arrays, budget)}
 
 
@@ -176,7 +184,10 @@ class Projection:
         (name,) = self.chosen("node property", self.properties, (name,), wildcard=False)
         part = self.properties[name]
         present = self.members(part.header["labels"])
-        return node_values.spread(node_values.from_part(part, self.budget), present)
+        values: Any = part.array("values", self.budget)
+        if "lengths" in part:
+            values = node_values.Lists(part.array("lengths", self.budget), values)
+        return node_values.as_column(values, present, self.budget)
 
     def relationships(self, name: str, properties: Sequence[str] = ()) -> Relationships:
         """The relationships of a type. Raises ``GraphError`` if it lacks one of ``properties``."""

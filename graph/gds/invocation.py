@@ -8,17 +8,17 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.algorithms.catalogue import ALGORITHMS, Columns, Job, Runner, result_bytes
+from rayft.graph.algorithms.catalogue import ALGORITHMS, Job, Runner, run_charged
+from rayft.graph.algorithms.node_values import is_present, of_column
 from rayft.graph.algorithms.options import read_options
-from rayft.graph.algorithms.projection import BOTH, OUT, Graph
+from rayft.graph.algorithms.projection import BOTH, OUT, Columns, Graph
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.gds.configuration import Configuration, refusal
-from rayft.graph.gds.node_values import is_present
+from rayft.graph.gds.packed_projection import Selection
 from rayft.graph.gds.parts import Array
-from rayft.graph.gds.projection import Selection
 from rayft.graph.values.references import NodeRef
 
-__all__ = ["WEIGHT", "Run", "job_options"]
+__all__ = ["WEIGHT", "Invocation", "job_options"]
 
 WEIGHT = "relationshipWeightProperty"
 
@@ -30,7 +30,7 @@ def job_options(entry: str, passed: Mapping[str, Any]) -> dict[str, Any]:
 
 
 @dataclass(frozen=True, slots=True)
-class Run:
+class Invocation:
     """What an algorithm of GDS works with. ``passed`` are the options that are handed on."""
 
     call: Call
@@ -72,12 +72,7 @@ class Run:
         direction = BOTH if self.selection.undirected else OUT
         given = job_options(self.entry, {"direction": direction, **self.passed, **options})
         job = Job(self.entry, graph or self.graph(), given, frozenset([*wanted.split(), "summary"]))
-        budget = self.call.budget
-        used = budget.used_bytes
-        columns = self.runner(job, budget)
-        budget.release(budget.used_bytes - used)
-        budget.charge(result_bytes(columns))
-        return columns
+        return run_charged(self.runner, job, self.call.budget)
 
     def positions(self, name: str, given: Any) -> Array:
         """The positions of the nodes, or ids, in an option. Raises ``GraphError``."""
@@ -122,8 +117,4 @@ class Run:
                 f"The node with id {self.selection.ids[~present][0]} has no value for `{key}`. "
                 "Project the property with a `defaultValue`, or choose nodes by `nodeLabels`."
             )
-        if values.dtype != object:
-            return values
-        if len({len(each) for each in values}) == 1:
-            return np.stack(list(values))
-        return [each.tolist() for each in values]
+        return of_column(values)

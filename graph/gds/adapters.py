@@ -1,0 +1,585 @@
+"""Adapters, which offer the algorithms of ``algorithms/catalogue.py`` under the names of GDS.
+
+An adapter runs its algorithm, and gives the result the columns of GDS. Options and descriptions are
+those of the table; an adapter declares only what GDS has besides, or otherwise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from math import inf
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.algorithms.catalogue import ALGORITHMS
+from rayft.graph.algorithms.metrics import METRICS
+from rayft.graph.algorithms.options import Option
+from rayft.graph.algorithms.projection import BOTH, IN, OUT, Columns, Graph
+from rayft.graph.gds import statistics
+from rayft.graph.gds.configuration import choice, option, refusal
+from rayft.graph.gds.invocation import WEIGHT, Invocation
+from rayft.graph.gds.parts import Array
+from rayft.graph.gds.results import NodeResult, PairResult, PathResult, Result, TraversalResult
+from rayft.graph.storage.base.distinct import distinct
+
+__all__ = ["GDS_ALGORITHMS", "GdsAlgorithm", "similarity_properties"]
+
+Outputs = Mapping[str, str]
+Adapter = Callable[[Invocation], Result]
+
+
+@dataclass(frozen=True, slots=True)
+class GdsAlgorithm:
+    """An algorithm as GDS has it. ``streamed`` and ``statistics`` map columns to their kinds."""
+
+    name: str
+    entry: str
+    description: str
+    compute: Adapter
+    form: type[Result]
+    streamed: Outputs
+    statistics: Outputs
+    options: tuple[Option, ...] = ()
+    required: tuple[str, ...] = ()
+    not_honoured: Mapping[str, Any] = field(default_factory=dict)  # options, with their defaults
+    size_option: str = ""  # leaves out small communities in the modes stream and write
+
+
+GDS_ALGORITHMS: list[GdsAlgorithm] = []
+
+
+def _offers(
+    name: str,
+    form: type[Result],
+    streamed: Outputs,
+    statistics: Outputs,
+    *options: Option | str | tuple[str, Mapping[str, Any]],
+    entry: str = "",
+    description: str = "",
+    **more: Any,
+) -> Callable[[Adapter], Adapter]:
+    """Enter an adapter of the table's algorithm ``entry``, which by default is called ``name``.
+
+    An option that is a name is the table's, and is passed on. It may have fields that differ.
+    """
+    row = ALGORITHMS[entry or name]
+    known = {alias: each for each in row.options for alias in (each.name, *each.aliases)}
+    own = [(each, {}) if isinstance(each, str) else each for each in options]
+    taken = tuple(
+        each if isinstance(each, Option) else replace(known[each[0]], name=each[0], **each[1])
+        for each in own
+    )
+
+    def enter(compute: Adapter) -> Adapter:
+        text = description or row.description
+        GDS_ALGORITHMS.append(
+            GdsAlgorithm(name, row.name, text, compute, form, streamed, statistics, taken, **more)
+        )
+        return compute
+
+    return enter
+
+
+_K = 10
+_PATH_BYTES = 300  # of the two arrays that a path has, besides their numbers
+_LEVELS = "intermediateCommunityIds"
+_COEFFICIENT = "localClusteringCoefficient"
+
+_WEIGHT = option(WEIGHT, "string")
+_ORIENTATION = choice("orientation", "NATURAL", ("NATURAL", "REVERSE", "UNDIRECTED"))
+_SEED = option("seedProperty", "string")
+_CONSECUTIVE = option("consecutiveIds", "boolean", False)
+_SOURCE, _TARGET = option("sourceNode", "any"), option("targetNode", "any")
+_RANDOM_SEED = ("randomSeed", {"default": None})
+_ITERATIONS = ("maxIterations", {"high": inf})
+_TOLERANCE = ("tolerance", {"high": inf})
+_HIERARCHY = (
+    _WEIGHT,
+    _SEED,
+    _CONSECUTIVE,
+    ("maxLevels", {"high": inf}),
+    _TOLERANCE,
+    option("includeIntermediateCommunities", "boolean", False, "intermediate"),
+)
+_SEARCH = (_SOURCE, option("targetNodes", "any", ()), option("maxDepth", "integer", -1, low=-1))
+
+_NODE = {"nodeId": "integer"}
+_SCORES = _NODE | {"score": "float"}
+_COMPONENTS = _NODE | {"componentId": "integer"}
+_COMMUNITIES = _NODE | {"communityId": "integer"}
+_PAIRS = {"node1": "integer", "node2": "integer", "similarity": "float"}
+_PATHS = dict.fromkeys(("index", "sourceNode", "targetNode"), "integer") | {
+    "totalCost": "float",
+    "nodeIds": "list of integer",
+    "costs": "list of float",
+    "path": "path",
+}
+_VISITS = {"sourceNode": "integer", "nodeIds": "list of integer", "path": "path"}
+_NODE_COUNT = {"nodeCount": "integer"}
+_CONVERGENCE = {"ranIterations": "integer", "didConverge": "boolean"}
+_CENTRALITY = {"centralityDistribution": "map"}
+_COMPONENT_SIZES = {"componentCount": "integer", "componentDistribution": "map"}
+_COMMUNITY_SIZES = {"communityCount": "integer", "communityDistribution": "map"}
+_MODULARITY = {"modularity": "float", "modularities": "list of float", "ranLevels": "integer"}
+_SIMILARITY = {
+    "nodesCompared": "integer",
+    "similarityPairs": "integer",
+    "similarityDistribution": "map",
+}
+
+
+# ----------------------------------------------------------------------------- centrality
+
+
+def _scores(run: Invocation, scores: Array, **more: Any) -> Result:
+    found = {} if run.streams else statistics.centrality_distribution(scores)
+    columns = {"nodeId": run.selection.ids, "score": scores}
+    return NodeResult(columns, {"centralityDistribution": found, **more}, "score")
+
+
+def _convergence(columns: Columns) -> dict[str, Any]:
+    summary = columns["summary"]
+    return {"ranIterations": summary["iterations"], "didConverge": summary["converged"]}
+
+
+@_offers("degree", NodeResult, _SCORES, _CENTRALITY, _WEIGHT, _ORIENTATION)
+def _degree(run: Invocation) -> Result:
+    direction = {"NATURAL": OUT, "REVERSE": IN}.get(run.configuration["orientation"], BOTH)
+    graph = run.graph(both_ways=True, positive=True)
+    return _scores(run, run.compute("score", graph, direction=direction)["score"])
+
+
+@_offers(
+    "pageRank",
+    NodeResult,
+    _SCORES,
+    _CONVERGENCE | _CENTRALITY,
+    _WEIGHT,
+    "dampingFactor",
+    ("maxIterations", {"default": 20, "high": inf}),
+    _TOLERANCE,
+    option("sourceNodes", "any", ()),
+    option("scaler", "any", "NONE"),
+)
+def _page_rank(run: Invocation) -> Result:
+    scaled = statistics.scaler_of(run.configuration["scaler"])
+    given, sources, biases = run.configuration["sourceNodes"], None, None
+    if isinstance(given, list | tuple) and given and all(type(each) is list for each in given):
+        if not all(len(each) == 2 and type(each[1]) in (int, float) for each in given):
+            raise refusal("`sourceNodes` must be nodes, or pairs of a node and its bias.")
+        biases = np.array([bias for _, bias in given], dtype=np.float64)
+        given = [node for node, _ in given]
+    if given or type(given) is int:
+        sources = run.positions("sourceNodes", given)
+    graph = run.graph(both_ways=True, positive=True)
+    found = run.compute(
+        "score", graph, direction=OUT, unscaled=True, sources=sources, source_weights=biases
+    )
+    return _scores(run, scaled(found["score"]), **_convergence(found))
+
+
+@_offers("closeness", NodeResult, _SCORES, _CENTRALITY, "useWassermanFaust")
+def _closeness(run: Invocation) -> Result:
+    return _scores(run, run.compute("score")["score"])
+
+
+@_offers(
+    "betweenness",
+    NodeResult,
+    _SCORES,
+    _CENTRALITY,
+    _WEIGHT,
+    "samplingSize",
+    option("samplingSeed", "integer"),
+)
+def _betweenness(run: Invocation) -> Result:
+    return _scores(run, run.compute("score", seed=run.configuration["samplingSeed"] or 0)["score"])
+
+
+# ----------------------------------------------------------------------------- communities
+
+
+def _groups(
+    run: Invocation, groups: Array, noun: str, levels: Array | None = None, **more: Any
+) -> Result:
+    """The result for the number of each node's community or component, as ``noun`` says."""
+    order = np.argsort(groups, kind="stable")
+    starts = np.flatnonzero(np.diff(groups[order], prepend=-1))
+    sizes = np.diff(starts, append=len(groups))
+    numbers = np.empty(len(groups), dtype=np.int64)
+    numbers[order] = np.repeat(np.arange(len(sizes)), sizes)
+    configuration, stored = run.configuration, f"{noun}Id"
+    columns = {
+        "nodeId": run.selection.ids,
+        stored: numbers if configuration["consecutiveIds"] else groups,
+        "intermediateCommunityIds": np.full(len(groups), None) if levels is None else levels,
+    }
+    if size_min := configuration.get(f"min{noun.title()}Size"):
+        kept = sizes[numbers] >= size_min
+        columns = {name: values[kept] for name, values in columns.items()}
+    found = {f"{noun}Count": len(sizes), f"{noun}Distribution": statistics.size_distribution(sizes)}
+    return NodeResult(columns, found | more, stored if levels is None else _LEVELS)
+
+
+@_offers(
+    "wcc",
+    NodeResult,
+    _COMPONENTS,
+    _COMPONENT_SIZES,
+    _WEIGHT,
+    _SEED,
+    _CONSECUTIVE,
+    option("threshold", "float", 0.0),
+    size_option="minComponentSize",
+)
+def _components(run: Invocation) -> Result:
+    graph, seeds, threshold = run.graph(), run.seeds(), run.configuration["threshold"]
+    sources, targets = graph.sources, graph.targets
+    if threshold:
+        if graph.weights is None:
+            raise refusal(f"`threshold` needs a `{WEIGHT}`.")
+        sources, targets = sources[graph.weights > threshold], targets[graph.weights > threshold]
+    if seeds is not None:  # nodes with one seed are known to be connected
+        order = np.argsort(seeds, kind="stable").astype(np.int32)
+        same = (seeds[order[1:]] == seeds[order[:-1]]) & (seeds[order[1:]] >= 0)
+        sources = np.concatenate((sources, order[1:][same]))
+        targets = np.concatenate((targets, order[:-1][same]))
+    found = run.compute("component", Graph(graph.ids, sources, targets))["component"]
+    if seeds is not None and len(seeds):  # a component keeps its least seed, or gets a new number
+        numbers = np.arange(found.max() + 1) + max(seeds.max(), -1) + 1
+        np.minimum.at(numbers, found[seeds >= 0], seeds[seeds >= 0])
+        found = numbers[found]
+    return _groups(run, found, "component")
+
+
+@_offers("scc", NodeResult, _COMPONENTS, _COMPONENT_SIZES, _CONSECUTIVE)
+def _strong_components(run: Invocation) -> Result:
+    found = run.compute("component", run.graph(both_ways=True))
+    return _groups(run, found["component"], "component")
+
+
+@_offers(
+    "labelPropagation",
+    NodeResult,
+    _COMMUNITIES,
+    _CONVERGENCE | _COMMUNITY_SIZES,
+    _WEIGHT,
+    _SEED,
+    _CONSECUTIVE,
+    _ITERATIONS,
+    option("nodeWeightProperty", "string"),
+    size_option="minCommunitySize",
+)
+def _label_propagation(run: Invocation) -> Result:
+    weights = run.numbers("nodeWeightProperty", 1.0)
+    found = run.compute("community", seeds=run.seeds(), node_weights=weights)
+    return _groups(run, found["community"], "community", **_convergence(found))
+
+
+@_offers(
+    "louvain",
+    NodeResult,
+    _COMMUNITIES | {_LEVELS: "list of integer"},
+    _MODULARITY | _COMMUNITY_SIZES,
+    *_HIERARCHY,
+    option("maxIterations", "integer", 10, "iterations", low=1),
+    size_option="minCommunitySize",
+)
+@_offers(
+    "leiden",
+    NodeResult,
+    _COMMUNITIES | {_LEVELS: "list of integer"},
+    _MODULARITY | _COMMUNITY_SIZES | _NODE_COUNT | {"didConverge": "boolean"},
+    *_HIERARCHY,
+    "gamma",
+    "theta",
+    _RANDOM_SEED,
+    size_option="minCommunitySize",
+)
+def _modularity(run: Invocation) -> Result:
+    intermediate = run.configuration["includeIntermediateCommunities"]
+    if intermediate and run.configuration["consecutiveIds"]:
+        raise refusal("`consecutiveIds` and `includeIntermediateCommunities` exclude each other.")
+    found = run.compute("community levels" if intermediate else "community", seeds=run.seeds())
+    summary = found["summary"]
+    return _groups(
+        run,
+        found["community"],
+        "community",
+        found["levels"] if intermediate else None,
+        modularity=summary["modularity"],
+        modularities=list(summary["modularities"]),
+        ranLevels=summary["levels"],
+        didConverge=summary["converged"],
+        nodeCount=run.selection.count,
+    )
+
+
+def _node_values(run: Invocation, column: str, values: Array, **more: Any) -> Result:
+    columns = {"nodeId": run.selection.ids, column: values}
+    return NodeResult(columns, {"nodeCount": run.selection.count, **more}, column)
+
+
+@_offers(
+    "triangleCount",
+    NodeResult,
+    _NODE | {"triangleCount": "integer"},
+    _NODE_COUNT | {"globalTriangleCount": "integer"},
+    option("maxDegree", "integer", None, "degree_max", low=2),
+    description="The number of triangles through each node",
+    not_honoured={"labelFilter": []},
+)
+def _triangles(run: Invocation) -> Result:
+    found = run.compute("triangles")
+    total = found["summary"]["triangles"]
+    return _node_values(run, "triangleCount", found["triangles"], globalTriangleCount=total)
+
+
+@_offers(
+    _COEFFICIENT,
+    NodeResult,
+    _NODE | {_COEFFICIENT: "float"},
+    _NODE_COUNT | {"averageClusteringCoefficient": "float"},
+    entry="triangleCount",
+    description="The fraction of a node's pairs of neighbours that are neighbours, too",
+    not_honoured={"triangleCountProperty": None},
+)
+def _clustering(run: Invocation) -> Result:
+    values = run.compute("coefficient")["coefficient"]
+    mean = float(values.mean()) if len(values) else 0.0
+    return _node_values(run, _COEFFICIENT, values, averageClusteringCoefficient=mean)
+
+
+@_offers(
+    "kcore", NodeResult, _NODE | {"coreValue": "integer"}, {"degeneracy": "integer"}, entry="kCore"
+)
+def _cores(run: Invocation) -> Result:
+    values = run.compute("core")["core"]
+    return _node_values(run, "coreValue", values, degeneracy=int(values.max(initial=0)))
+
+
+# ----------------------------------------------------------------------------- similarity
+
+
+def _pairs(run: Invocation, found: Columns, **more: Any) -> Result:
+    values = found["similarity"]
+    summary = {
+        "nodesCompared": found["summary"]["compared"],
+        "similarityPairs": len(values),
+        "similarityDistribution": {} if run.streams else statistics.similarity_distribution(values),
+    }
+    return PairResult({name: found[name] for name in _PAIRS}, summary | more)
+
+
+@_offers(
+    "nodeSimilarity",
+    PairResult,
+    _PAIRS,
+    _SIMILARITY,
+    _WEIGHT,
+    "similarityMetric",
+    ("similarityCutoff", {"high": 1}),
+    option("degreeCutoff", "integer", 1, "degree_min", low=1),
+    option("upperDegreeCutoff", "integer", 2**31 - 1, "degree_max", low=1),
+    ("topK", {"low": 1}),
+    option("bottomK", "integer", _K, low=1),
+    option("topN", "integer", 0, low=0),
+    option("bottomN", "integer", 0, low=0),
+    option("useComponents", "any", False),
+)
+def _node_similarity(run: Invocation) -> Result:
+    given = run.configuration
+    # Clients send both with their defaults, so only another value says which one is meant.
+    bottom = given["bottomK"] if given["bottomK"] != _K else None
+    if (bottom and given["topK"] != _K) or (given["topN"] and given["bottomN"]):
+        raise refusal("`topK` and `bottomK` exclude each other, and so do `topN` and `bottomN`.")
+    found = run.compute(" ".join(_PAIRS), bottom=bottom, weighted=given[WEIGHT] is not None)
+    if total := given["topN"] or given["bottomN"]:
+        order = np.argsort(found["similarity"] * (-1 if given["topN"] else 1), kind="stable")
+        found |= {name: found[name][order[:total]] for name in _PAIRS}
+    return _pairs(run, found)
+
+
+def similarity_properties(given: Any) -> dict[str, str]:
+    """Read kNN's option ``nodeProperties`` as the metric of each name. Raises ``GraphError``."""
+    found: dict[str, str] = {}
+    for each in given if isinstance(given, list | tuple) else [given]:
+        for name, metric in each.items() if isinstance(each, dict) else [(each, "DEFAULT")]:
+            if not isinstance(name, str) or str(metric).upper() not in METRICS:
+                raise refusal(
+                    "`nodeProperties` must be names, or maps from names to one of "
+                    f"{', '.join(METRICS)}, not {given!r:.80}."
+                )
+            found[name] = metric.upper()
+    if not found:
+        raise refusal("`nodeProperties` must name at least one property.")
+    return found
+
+
+@_offers(
+    "knn",
+    PairResult,
+    _PAIRS,
+    _SIMILARITY | _CONVERGENCE | {"nodePairsConsidered": "integer"},
+    option("nodeProperties", "any"),
+    "topK",
+    "similarityCutoff",
+    "sampleRate",
+    "deltaThreshold",
+    _ITERATIONS,
+    _RANDOM_SEED,
+    required=("nodeProperties",),
+    not_honoured={"perturbationRate": 0.0, "randomJoins": 10, "initialSampler": "UNIFORM"},
+)
+def _knn(run: Invocation) -> Result:
+    metrics = similarity_properties(run.configuration["nodeProperties"])
+    properties = [(name, metric, run.features(name)) for name, metric in metrics.items()]
+    found = run.compute(" ".join(_PAIRS), run.selection.nodes_alone(), properties=properties)
+    return _pairs(run, found, nodePairsConsidered=found["summary"]["pairs"], **_convergence(found))
+
+
+@_offers(
+    "fastRP",
+    NodeResult,
+    _NODE | {"embedding": "list of float"},
+    _NODE_COUNT,
+    _WEIGHT,
+    "embeddingDimension",
+    "iterationWeights",
+    "normalizationStrength",
+    "nodeSelfInfluence",
+    "propertyRatio",
+    option("featureProperties", "strings", ()),
+    _RANDOM_SEED,
+    required=("embeddingDimension",),
+)
+def _fast_rp(run: Invocation) -> Result:
+    features = [(name, run.features(name)) for name in run.configuration["featureProperties"]]
+    found = run.compute("embedding", features=features or None)
+    return _node_values(run, "embedding", found["embedding"])
+
+
+# ----------------------------------------------------------------------------- paths
+
+
+def _source(run: Invocation) -> Array:
+    sources = run.positions("sourceNode", run.configuration["sourceNode"])
+    if len(sources) != 1:
+        raise refusal("`sourceNode` must be one node.")
+    return sources
+
+
+@_offers(
+    "shortestPath.dijkstra",
+    PathResult,
+    _PATHS,
+    {},
+    _WEIGHT,
+    _SOURCE,
+    _TARGET,
+    option("targetNodes", "any"),
+    entry="shortestPaths",
+    description="The cheapest path from a node to one or more others",
+    required=("sourceNode",),
+)
+@_offers(
+    "allShortestPaths.dijkstra",
+    PathResult,
+    _PATHS,
+    {},
+    _WEIGHT,
+    _SOURCE,
+    entry="shortestPaths",
+    description="The cheapest paths from a node to all that it reaches",
+    required=("sourceNode",),
+)
+@_offers(
+    "shortestPath.yens",
+    PathResult,
+    _PATHS,
+    {},
+    _WEIGHT,
+    _SOURCE,
+    _TARGET,
+    ("k", {"default": None}),
+    entry="yens",
+    required=("sourceNode", "targetNode", "k"),
+)
+def _paths(run: Invocation) -> Result:
+    given = run.configuration
+    ends = {"sources": _source(run)}
+    named = [name for name in ("targetNode", "targetNodes") if given.get(name) is not None]
+    if "targetNode" in given:
+        if len(named) != 1:
+            raise refusal("Give the end of the paths as either `targetNode` or `targetNodes`.")
+        ends["targets"] = distinct(run.positions(named[0], given[named[0]]))
+    graph = run.graph()
+    graph = replace(graph, relationships=np.arange(len(graph.sources)))
+    found = run.compute("source target cost path costs", graph, **ends)
+    order = np.argsort(found["cost"], kind="stable")
+    stops = found["path"].ends.tolist()
+    run.call.budget.charge(_PATH_BYTES * len(stops))
+
+    def by_path(values: Array) -> Array:
+        parts = (values[start:stop] for start, stop in zip([0, *stops], stops, strict=False))
+        return np.fromiter(parts, dtype=object, count=len(stops))[order]
+
+    return PathResult(
+        {
+            "index": np.arange(len(order)),
+            "sourceNode": found["source"][order],
+            "targetNode": found["target"][order],
+            "totalCost": found["cost"][order],
+            "nodeIds": by_path(found["path"].nodes),
+            "costs": by_path(found["costs"]),
+        }
+    )
+
+
+@_offers(
+    "allShortestPaths",
+    Result,
+    {"sourceNodeId": "integer", "targetNodeId": "integer", "distance": "float"},
+    {},
+    _WEIGHT,
+    entry="shortestPaths",
+    description="The cost of the cheapest path between any two nodes",
+)
+def _all_pairs(run: Invocation) -> Result:
+    found = run.compute("source target cost")
+    ends = {"sourceNodeId": found["source"], "targetNodeId": found["target"]}
+    return Result(ends | {"distance": found["cost"]})
+
+
+@_offers("bfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
+@_offers("dfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
+def _traversal(run: Invocation) -> Result:
+    graph, sources, depth = run.graph(), _source(run), run.configuration["maxDepth"]
+    targets = graph.ids[run.positions("targetNodes", run.configuration["targetNodes"])]
+    if run.entry == "dfs":  # GDS goes to the last neighbour first
+        last = graph.count - 1
+        graph = Graph(graph.ids[::-1], last - graph.sources, last - graph.targets)
+        sources = last - sources
+    nodes = run.compute("node", graph, sources=sources, depth=None if depth < 0 else depth)["node"]
+    hits = np.flatnonzero(np.isin(nodes, targets))
+    return TraversalResult({"nodeIds": nodes[: hits[0] + 1] if len(hits) else nodes})
+
+
+@_offers(
+    "dag.topologicalSort",
+    Result,
+    _NODE | {"maxDistanceFromSource": "float"},
+    {},
+    option("computeMaxDistanceFromSource", "boolean", False),
+    entry="topologicalSort",
+    not_honoured={WEIGHT: None},
+)
+def _topological_order(run: Invocation) -> Result:
+    if run.selection.undirected:
+        raise refusal("A topological order needs directed relationships, but these are UNDIRECTED.")
+    found = run.compute("node depth", skip_cycles=True)
+    is_asked = run.configuration["computeMaxDistanceFromSource"]
+    depths = found["depth"].astype(np.float64) if is_asked else np.full(len(found["node"]), None)
+    return Result({"nodeId": found["node"], "maxDistanceFromSource": depths})
