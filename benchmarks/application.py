@@ -5,7 +5,8 @@
 Each statement of ``shop.py`` is a transaction as drivers send it for ``execute_query``: BEGIN, RUN
 and PULL together, then COMMIT. Half of the reads are in read mode. The mix draws from all
 statements, and a fifth of it are writes. Rayft's clients all connect to its first gateway, as they
-do with a bolt:// address. Peers are given and take turns as in ``bolt_peers.py``.
+do with a bolt:// address. Peers are given and take turns as in ``bolt_peers.py``. A second table
+has the processor time of a transaction, of the databases that are started here.
 """
 
 from __future__ import annotations
@@ -77,11 +78,11 @@ def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
     lines = [f"| transactions a second | {' | '.join(titles)} |", "|---|" + "---:|" * len(titles)]
 
     def ratio(peer: str, name: str, count: int) -> float:
-        return results[ours][name, count][0] / results[peer][name, count][0]
+        return results[ours][name, count].rate / results[peer][name, count].rate
 
     for name in (*shop.READS, *shop.WRITES, MIX):
         cells = [
-            f"{found[name, count][0]:,.0f}"
+            f"{found[name, count].rate:,.0f}"
             + ("" if database == ours else f" ({ratio(database, name, count):.2f})")
             for count in connections
             for database, found in results.items()
@@ -96,7 +97,20 @@ def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
             for database in results
         ]
         lines.append(f"| geometric mean of the {title} | {' | '.join(cells)} |")
-    return "\n".join(lines)
+    return "\n".join([*lines, "", *processor_lines(results, max(connections))])
+
+
+def processor_lines(results: dict[str, Figures], count: int) -> list[str]:
+    """Microseconds of processor time for a transaction: in all, and of the busiest process."""
+    lines = [
+        f"| µs of processor time, {count} at once | {' | '.join(results)} |",
+        "|---|" + "---:|" * len(results),
+    ]
+    for name in (*shop.READS, *shop.WRITES, MIX):
+        used = [found[name, count].processor_microseconds for found in results.values()]
+        cells = [f"{sum(each):,.0f} ({max(each):,.0f})" if each else "" for each in used]
+        lines.append(f"| {name} | {' | '.join(cells)} |")
+    return lines
 
 
 def main() -> int:

@@ -458,6 +458,7 @@ class Measurement:
     latencies: list[float]
     failures: dict[str, int]
     client_cpu: float
+    answered: int  # all requests, also those of the warm-up
 
     @property
     def rate(self) -> float:
@@ -501,6 +502,7 @@ class _Lane:
     def answered(self, reply: Reply) -> None:
         now = perf_counter()
         loop = self._loop
+        loop.answered += 1
         if loop.recording:
             if reply.failure is None and not reply.lost:
                 loop.latencies.append(now - self._sent)
@@ -530,6 +532,7 @@ class ClosedLoop:
         self.make_request = make_request
         self.latencies: list[float] = []
         self.failures: Counter[str] = Counter()
+        self.answered = 0
         self.recording = False
         self.stopping = False
         self._lanes = [_Lane(self, connection) for connection in connections]
@@ -554,7 +557,7 @@ class ClosedLoop:
         self.stopping = True
         async with asyncio.timeout(ANSWER_SECONDS):
             await self._idle.wait()
-        return Measurement(elapsed, self.latencies, dict(self.failures), cpu)
+        return Measurement(elapsed, self.latencies, dict(self.failures), cpu, self.answered)
 
     async def _wait(self, seconds: float) -> None:
         try:

@@ -26,11 +26,13 @@ import statistics
 import subprocess
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from itertools import product
-from typing import Any
+from typing import Any, NamedTuple
 
+import psutil
 from bolt_client import BoltError, Connection, Statement, percentile, run_event_loop
 from load import Measurement, machine_facts, measure
 from local_cluster import ClusterError, LocalCluster, free_ports
@@ -63,8 +65,17 @@ WORK = {
     "1 create to 2 point reads": (CREATE, READ, READ),
 }
 
-# (work, connections) -> requests a second, median in seconds
-Figures = dict[tuple[str, int], tuple[float, float]]
+
+class Figure(NamedTuple):
+    """What one kind of work gave on one database."""
+
+    rate: float  # requests a second
+    median_seconds: float
+    # For one request, of each of the database's processes; empty unless it was started here.
+    processor_microseconds: list[float]
+
+
+Figures = dict[tuple[str, int], Figure]  # by work and connections
 
 
 def requests_of(name: str) -> Callable[[], bytes]:
@@ -120,20 +131,46 @@ async def take_turns(
     for addresses, make in product(databases.values(), work.values()) if options.warm_up else ():
         await measure(addresses, max(options.connections), make, options.warm_up, managed)
     found: dict[str, Figures] = {database: {} for database in databases}
+    firsts = {database: started_at(addresses[0]) for database, addresses in databases.items()}
     for name, count in product(work, options.connections):
         rounds: dict[str, list[Measurement]] = {database: [] for database in databases}
+        used = {database: Counter[int]() for database in databases}
         for _, (database, addresses) in product(range(options.rounds), databases.items()):
+            before = processor_microseconds(firsts[database])
             one = await measure(addresses, count, work[name], options.seconds, managed)
+            used[database] += processor_microseconds(firsts[database]) - before
             for code in one.failures:
                 if not (managed and code.startswith("Neo.TransientError.Transaction.")):
                     raise BoltError(f"{database}, {name}: {code}")
             rounds[database].append(one)
         for database, measured in rounds.items():
-            found[database][name, count] = (
+            requests = sum(one.answered for one in measured)
+            found[database][name, count] = Figure(
                 statistics.median(one.rate for one in measured),
                 statistics.median(percentile(one.latencies, 50) for one in measured),
+                [each / requests for each in used[database].values()],
             )
     return found
+
+
+def started_at(address: str) -> psutil.Process | None:
+    """The first process of the database at an address, if this program has started it."""
+    port = address.rpartition(":")[2]
+    for first in psutil.Process().children():
+        for process in (first, *first.children(recursive=True)):
+            with suppress(psutil.NoSuchProcess):
+                if any(str(one.laddr[1]) == port for one in process.net_connections("tcp")):
+                    return first
+    return None
+
+
+def processor_microseconds(first: psutil.Process | None) -> Counter[int]:
+    """The processor time that a process and each one below it have used, by process id."""
+    used = Counter[int]()
+    for process in (first, *first.children(recursive=True)) if first else ():
+        with suppress(psutil.NoSuchProcess):
+            used[process.pid] = round(sum(process.cpu_times()[:2]) * 1e6)
+    return used
 
 
 @contextmanager
@@ -185,12 +222,12 @@ def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
     ours = results[names[0]]
     for count in connections:
         for work in WORK:
-            rate, median = ours[work, count]
+            rate, median, _ = ours[work, count]
             one = count == 1
             title = f"{work}: " + ("p50, 1 connection" if one else f"a second, {count} connections")
             cells = [f"{median * 1e3:.2f} ms" if one else f"{rate:,.0f}"]
             for peer in names[1:]:
-                theirs, slower = results[peer][work, count]
+                theirs, slower, _ = results[peer][work, count]
                 ratio = slower / median if one else rate / (theirs or float("nan"))
                 cells.append(
                     f"{f'{slower * 1e3:.2f} ms' if one else f'{theirs:,.0f}'} ({ratio:.2f})"
