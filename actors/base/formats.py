@@ -2,15 +2,16 @@
 
 A *format* is a number that stands for everything that servers write for one another: messages, log
 entries, snapshots. Each server announces the newest one that it reads (``Introduction.format``, and
-every message since format 2). So
+every message). So
 
-* a message is sealed in the newest form that its receiver reads (``envelope.py``);
 * the log is read by all members, so its format is a matter of all: it stands in the replicated
   state, and the leader raises it by an entry (``log_commands.FormatRaised``) once every member has
   announced a newer one. It never falls. A new cluster begins in the format of its first leader;
 * everything is written in the oldest form that can say it. What only a newer one can say, a new
   kind of log entry for instance, is refused until the format is raised (``require``), so a snapshot
-  and a log that have nothing new in them can be read by the version before, and one can go back.
+  and a log that have nothing new in them can be read by the last release, and one can go back;
+* servers talk only to the last release (``OLDEST_PEER``), but open the data of every format. The
+  first entry that a leader adds to an older log raises its format.
 
 A server that cannot read the format in force is told so by the others, and ends with that advice.
 
@@ -52,92 +53,40 @@ from rayft.graph.errors import GraphError
 
 __all__ = [
     "BACKUP_MANIFESTS",
-    "CHANGE_LOG",
-    "CHANGE_METADATA",
     "CHECKPOINTS",
-    "COLUMNS",
-    "COMMITTED_RECORDS",
     "COMPACT_ROOTS",
     "DATABASES",
-    "DEFAULT_LANGUAGE",
     "ELEMENT_IDS",
     "IDENTITIES",
-    "MEMORY_REPORTS",
     "MERGE_CONFLICTS",
     "NESTED_PROPERTIES",
     "NEWEST",
     "OLDEST",
-    "PROJECTIONS",
-    "READ_LEASES",
+    "OLDEST_PEER",
     "REPAIR",
-    "RESTRICTED_FUNCTIONS",
-    "ROLES",
-    "SEARCHED_INDEXES",
-    "SERIALIZABLE_TRANSACTIONS",
-    "STAGED_WRITES",
     "STANDBY_REPORTS",
-    "TIMED_ENTRIES",
     "TIME_TO_LIVE",
     "TRIGGERS",
-    "TYPED_MESSAGES",
-    "VOUCHING",
-    "WITNESSES",
     "appendable",
     "installed_version",
     "outdated_text",
     "require",
+    "skipped_text",
 ]
 
 _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
 NEWEST = 5
-# From here on element ids have the long form: before, a server may run that does not read it.
+# The format of the last release, 0.3.0. Servers and gateways talk to no older one.
+OLDEST_PEER = 4
+
+# From here on element ids have the long form.
 ELEMENT_IDS = 3
-# From here on a log's file holds records that say how far it is committed: a version before refuses
-# to open such a file, and refuses this format anyway.
-COMMITTED_RECORDS = 3
-
-# From here on a server can write rows by columns.
-COLUMNS = 3
-
-# From here on servers understand a leader that asks for a lease (``raft/lease.py``).
-READ_LEASES = 3
-
-# From here on the membership may have a witness (``raft/membership.py``).
-WITNESSES = 3
-
-# From here on the log and snapshots may hold vector and full-text indexes.
-SEARCHED_INDEXES = 3
-# From here on log entries have a time, and the log can be archived.
-TIMED_ENTRIES = 3
-# From here on write sets may say what was there before, and snapshots may hold a change log.
-CHANGE_LOG = 3
-# From here on a server knows ``Begin.serializable``; one before would overlook it.
-SERIALIZABLE_TRANSACTIONS = 3
-# From here on the log and snapshots may say which version of Cypher is the default.
-DEFAULT_LANGUAGE = 3
-# From here on a user's function may require a right.
-RESTRICTED_FUNCTIONS = 4
-# From here on a change has its connection's addresses, and maps and lists in its metadata.
-CHANGE_METADATA = 4
-
-# From here on a server reads typed requests, and a gateway hears which members are silent.
-TYPED_MESSAGES = 4
-# From here on a leader understands what servers report of their memory.
-MEMORY_REPORTS = 4
-# From here on a server understands a gateway that vouches for another one (``raft/stalls.py``).
-VOUCHING = 4
-# From here on there are users' own roles, home databases, impersonation and logins with tokens.
-ROLES = 4
 # From here on the log and snapshots may hold several databases.
 DATABASES = 4
-# From here on write sets and snapshots may hold projections (``graph/storage/projections/``).
-PROJECTIONS = 4
 # From here on a snapshot is a checkpoint in mapped files (``storage/checkpoint.py``).
 CHECKPOINTS = 4
-# From here on a large write set may come in parts between other entries (``staging.py``).
-STAGED_WRITES = 4
 
 # From here on servers lend each other blocks and erase deleted data (``server/repair/``), and a
 # checkpoint may list suspended databases.
@@ -176,6 +125,15 @@ def outdated_text(newest: int, in_force: int) -> str:
     return (
         f"reads formats up to {newest}, and this cluster's log has format {in_force}: install the "
         "version of rayft that the other servers run, and start it again; its data is kept"
+    )
+
+
+def skipped_text(older_server: int) -> str:
+    """Why a server cannot join a running cluster of a release before the last, and what to do."""
+    return (
+        f"server {older_server} runs a release before 0.3.0, which this version does not talk to. "
+        "Upgrade all servers to 0.3.0 first; or stop all of them, install this version on every "
+        "host, and start them again. The data is kept"
     )
 
 

@@ -17,7 +17,7 @@
 
 A message goes out in the oldest version that can say it, so that servers of version 1 understand
 all but a transfer of leadership (TimeoutNow, and a VoteRequest whose ``transfer`` is set) and
-questions for a lease, which only those are asked that read version 3 (``core.may_lease``).
+questions for a lease.
 Indexes of entries are not sent: they follow ``previous_index``. There is no checksum, because
 the transport has one. Decoding reads nothing twice, never recurses, and allocates in proportion
 to the bytes that are there, never to a length that they declare.

@@ -140,15 +140,6 @@ class RaftCore:
         elif message.term == state.term or _enter_term(state, message):
             _PEER_HANDLERS[type(message)](state, message)
 
-    @property
-    def may_lease(self) -> bool:
-        """Whether all members understand a request for a read lease (``lease.py``)."""
-        return self._state.may_lease
-
-    @may_lease.setter
-    def may_lease(self, value: bool) -> None:
-        self._state.may_lease = value
-
     # Output
 
     def ready(self) -> Ready | None:

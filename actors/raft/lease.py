@@ -46,7 +46,7 @@ def wanted_ms(state: State, leadership: Leadership) -> int:
 
     A witness is about to hand over for as long as it leads.
     """
-    if not state.may_lease or leadership.handover is not None or state.is_witness:
+    if leadership.handover is not None or state.is_witness:
         return 0
     return state.config.read_lease_ms
 

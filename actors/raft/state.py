@@ -125,7 +125,6 @@ class State:
         "leadership",
         "log",
         "log_reset",
-        "may_lease",
         "membership_given",
         "now_ms",
         "outbox",
@@ -155,7 +154,6 @@ class State:
         self.now_ms = now_ms
         # A promise of the life before may still hold.
         self.promised_until_ms = now_ms + config.read_lease_ms
-        self.may_lease = True
         self.id = config.server_id
         self.log = RaftLog(restored, Membership.of_voters(config.voters))
         self.membership_given = self.log.membership

@@ -47,7 +47,7 @@ from rayft.graph.storage.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.projections import CatalogChange
-from rayft.graph.storage.schema import LOOKUP, SEARCHED, TTL, ConstraintSpec, IndexSpec
+from rayft.graph.storage.schema import LOOKUP, TTL, ConstraintSpec, IndexSpec
 from rayft.graph.storage.triggers import TriggerChange
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -272,23 +272,6 @@ class WriteSet:
     @property
     def has_schema(self) -> bool:
         return not _SCHEMA_TYPES.isdisjoint(map(type, self.steps))
-
-    @property
-    def creates_searched(self) -> bool:
-        """Whether the write set creates a vector or full-text index."""
-        return any(
-            isinstance(operation, CreateIndex) and operation.spec.kind in SEARCHED
-            for operation in self.steps
-        )
-
-    def holds(self, types: tuple[type, ...]) -> bool:
-        """Whether a property is set to a value of one of these types, or to a list of them."""
-        return any(
-            isinstance(value[0] if type(value) is list and value else value, types)
-            for column in self._columns()
-            if column.kind is Kind.OBJECT
-            for value in column.data
-        )
 
     def _columns(self) -> Iterator[Vector]:
         for operation in self.operations:

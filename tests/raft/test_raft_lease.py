@@ -66,12 +66,6 @@ def test_who_promises_nothing_or_little_gives_no_lease(promised: int) -> None:
     assert not reads_at_once(core)
 
 
-def test_nothing_is_asked_of_servers_that_do_not_know_leases() -> None:
-    core = leader(read_lease_ms=LEASE_MS)
-    core.may_lease = False
-    assert [beat.lease_ms for beat in step(core, ReadIndex(1)).of(Heartbeat)] == [0, 0]
-
-
 def test_another_membership_ends_the_lease() -> None:
     core = leased()
     step(core, command())

@@ -64,6 +64,7 @@ def samples() -> dict[str, Any]:
             3,
             4,
             RemoteActor("tcp:10.0.0.3:17003", 5),
+            format=1,
             exact_reads=True,
             endpoints=("tcp:10.0.0.3:17003",),
             secret=b"secret",

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rayft.actors.base import formats
 from rayft.actors.database.rpc.message_order import Sender
 
 if TYPE_CHECKING:
@@ -36,9 +35,6 @@ class SimulatedChannel:
         self._last = 0
 
     def send(self, data: bytes) -> None:
-        if self._process.assembly.settings.newest_format == formats.OLDEST:  # it has no channels
-            self._carry(lambda: self._process.submit(self._key, data))
-            return
         if not self._world.network.calm and self._world.random.random() < CHANGES:
             self._change()
         self._sender.send(data)

@@ -228,8 +228,7 @@ class Checks:
             reads_ready(reads)
 
         def told_(note: FreshnessTold) -> None:
-            if not note.unconfirmed:
-                self._read_at(process, ~note.question, note.index)
+            self._read_at(process, ~note.question, note.index)
             told(note)
 
         wal.append, wal.sync, server._send = append_, sync_, send_  # type: ignore[method-assign]

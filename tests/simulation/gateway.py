@@ -74,7 +74,6 @@ class SimulatedGateway:
                 directory=identity.directory,
                 cluster_id=identity.cluster_id,
                 format=process.assembly.settings.newest_format,
-                exact_reads=process.exact_reads,
                 witness=process.assembly.is_witness,
             )
         # What was asked before is taken for lost, so its numbers count no more.

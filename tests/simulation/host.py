@@ -77,12 +77,7 @@ class Host:
         self.starts = 0
         self.joins = joins  # it waits to be added to a running cluster
         self.retired = False  # it is no member any more, and will never be again
-        self.newest_format = formats.OLDEST if world.swarm.upgrades else formats.NEWEST
-
-    @property
-    def exact_reads(self) -> bool:
-        """Whether its version confirms with a majority what a follower may show."""
-        return self.newest_format > formats.OLDEST
+        self.newest_format = formats.OLDEST_PEER if world.swarm.upgrades else formats.NEWEST
 
     @property
     def gone(self) -> bool:

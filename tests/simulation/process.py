@@ -20,7 +20,7 @@ from rayft.actors.base.addresses import Place
 from rayft.actors.base.errors import DiskFailure, Diverged, Restart
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.codec import encode_replies
-from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
+from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendNote
 from rayft.actors.database.rpc.pulse import Beat
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import RaftInfo, Request
@@ -205,7 +205,6 @@ class Process:
 
     def __init__(self, host: Host) -> None:
         self.host = host
-        self.exact_reads = host.exact_reads
         self.world = host.world
         self.random: Random = self.world.random
         self.alive = True
@@ -225,8 +224,6 @@ class Process:
             self._settings(), directory, self.links, self.inbox, self._surroundings(), self._inform
         )
         self._draw_long_writes()
-        if not host.exact_reads:
-            self.assembly.server._asked = self._asked_of_old  # type: ignore[method-assign]
         self.mailbox = ServerMailbox(self.assembly, self.links, self.fail, host.clock.seconds)
         self.world.checks.opened(self)
         host.clock.on_change = lambda: self._arm(anew=True)
@@ -256,13 +253,6 @@ class Process:
             long_writes = self.assembly.machine.writer.long_writes
             long_writes.expects_long = is_long  # type: ignore[method-assign,assignment]
             long_writes.is_long_commit = lambda one: not one.request.serializable and is_long(one)  # type: ignore[method-assign,assignment]
-
-    def _asked_of_old(self, peer: int, note: FreshnessAsked) -> None:
-        """An older leader answers at once, and asks no majority; it returns the whole question."""
-        replica = self.assembly.replica
-        if replica.leading_term:
-            told = FreshnessTold(note.question, replica.applied_index, note.term)
-            self.assembly.server._send_note(peer, told)
 
     def _settings(self) -> ServerSettings:
         swarm, host = self.world.swarm, self.host

@@ -11,7 +11,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from rayft.actors.base import formats
 from rayft.actors.database.state_machine.events import ReadRequest
 from rayft.actors.raft.ready import Role
 from tests.simulation.world import SimulationFailure
@@ -35,8 +34,6 @@ def check_stalls(world: World) -> None:
     processes = [process for process in world.processes() if process.host.id in voters]
     if len(processes) < max(len(voters), 3):
         return  # too few are left to do without one more
-    if any(process.host.newest_format < formats.VOUCHING for process in processes):
-        return  # servers of an earlier release hold an election in a stall
     for process in processes:
         if process.host.id not in world.gateways:
             world.open_gateway(process.host.id)

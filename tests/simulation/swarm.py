@@ -87,11 +87,11 @@ class Swarm:
     request_timeout_ms: int
     # How long followers elect nobody else after a round of reads; for clocks that run evenly.
     read_lease_ms: int = 0
-    # Servers begin in the first format, and are upgraded one by one when they start again.
+    # Servers begin in the last release's format, and are upgraded one by one when they start again.
     upgrades: bool = False
     # The last of the servers is a witness.
     witness: bool = False
-    # Of explicit transactions. Servers of the first format know snapshot isolation alone.
+    # Of explicit transactions.
     serializable: bool = False
     # Gateways vouch for their servers, some pauses are stalls, and ``stalls.py`` has a phase.
     stalls: bool = False
@@ -159,8 +159,8 @@ class Swarm:
         )
         return replace(
             swarm,
-            serializable=not swarm.upgrades and swarm.duration_us % 2 == 0,
-            stalls=not swarm.upgrades and swarm.duration_us % 3 == 0,
+            serializable=swarm.duration_us % 2 == 0,
+            stalls=swarm.duration_us % 3 == 0,
             long_writes=0.4 if swarm.duration_us % 5 < 2 else 0.0,
             databases=swarm.duration_us % 7 < 2,
         )
@@ -172,12 +172,12 @@ class Swarm:
 
     @classmethod
     def with_witness(cls, seed: int) -> Swarm:
-        """As that seed draws it, with two servers and a witness. An older version knows none."""
+        """As that seed draws it, with two servers and a witness."""
         return replace(cls.draw(Random(seed)), servers=3, upgrades=False, witness=True)
 
     @classmethod
     def with_stalls(cls, seed: int) -> Swarm:
-        """As that seed draws it, with pauses and stalls. An older version vouches for nobody."""
+        """As that seed draws it, with pauses and stalls."""
         swarm = cls.draw(Random(seed))
         faults = tuple(dict.fromkeys((*swarm.faults, "pause")))
         return replace(swarm, faults=faults, upgrades=False, stalls=True)

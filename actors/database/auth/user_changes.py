@@ -35,7 +35,6 @@ __all__ = [
     "change_from",
     "change_record",
     "decide",
-    "is_new_in_format_4",
     "privileges_for",
 ]
 
@@ -123,15 +122,7 @@ _CHANGES: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Chang
 
 def change_record(change: Change) -> dict[str, Any]:
     """Convert a change of users to the map that is sent to the leader."""
-    record = {"change": type(change).__name__, **asdict(change)}
-    if record.get("home", "") is None:  # leaders of earlier releases do not know the field
-        del record["home"]
-    return record
-
-
-def is_new_in_format_4(change: Change) -> bool:
-    """Whether the leaders of earlier releases would not understand a change."""
-    return isinstance(change, RoleRequest) or getattr(change, "home", None) is not None
+    return {"change": type(change).__name__, **asdict(change)}
 
 
 def change_from(record: Mapping[str, Any]) -> Change:

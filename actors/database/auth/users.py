@@ -116,12 +116,6 @@ class UserChange:
     dropped_roles: tuple[str, ...] = ()
     retired: tuple[str, ...] = ()  # to add to ``Users.retired``
 
-    @property
-    def needs_format_4(self) -> bool:
-        """Whether the change has something that servers of formats 2 and 3 cannot read."""
-        of_users = any(user.home or user.privileges for user in self.users)
-        return of_users or bool(self.roles or self.dropped_roles)
-
     def encode(self) -> bytes:
         value = {"users": [user.record() for user in self.users], "dropped": self.dropped}
         if self.roles or self.dropped_roles:

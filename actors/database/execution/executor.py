@@ -613,8 +613,7 @@ class Executor:
                 self.transactions.close(transaction)
             elif transaction is not None:
                 transaction.running, transaction.used_at = None, now
-                # A gateway of an older format would not understand ABORTED.
-                transaction.unwritten = not (transaction.needs_log() or context.request.legacy)
+                transaction.unwritten = not transaction.needs_log()
                 reply.unwritten = transaction.unwritten and transaction.aborted is None
             by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
         for gateway, batch in by_gateway.items():

@@ -22,7 +22,6 @@ from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.clock import server_clock
 from rayft.actors.base.config import ConfigurationError, is_loopback
 from rayft.actors.base.logs import configure_logs, log
-from rayft.actors.database.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.cluster.client import (
@@ -39,6 +38,7 @@ from rayft.actors.database.gateway.cluster.vouching import vouch_for
 from rayft.actors.database.gateway.connections import pages  # noqa: F401  # before an upgrade replaces it
 from rayft.actors.database.gateway.connections.admission import Admission, descriptors_for
 from rayft.actors.database.gateway.connections.listener import Listener
+from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
 from rayft.actors.database.gateway.frontend import Frontend
 from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail, open_audit_log
 from rayft.actors.database.gateway.security.handle_access import (
@@ -270,7 +270,7 @@ class Gateway:
     # ----------------------------------------------------------------- inside
 
     def _meet(self, newcomer: Introduction) -> bool:
-        if not self._router.meet(newcomer):
+        if newcomer.format < formats.OLDEST_PEER or not self._router.meet(newcomer):
             return False
         if newcomer.kind == "server":
             self._close_channel(newcomer)

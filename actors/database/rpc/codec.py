@@ -1,8 +1,6 @@
 """Requests and replies as bytes. A message holds all that waits for one receiver.
 
-A message is eight zero bytes and a MessagePack array. Servers and gateways of formats 1 to 3 use a
-fixed binary form (``compat/binary_messages.py``), which begins with an id that is never zero. So
-each message shows its form. Nothing is ever pickled.
+A message is eight zero bytes and a MessagePack array. Nothing is ever pickled.
 """
 
 from __future__ import annotations
@@ -13,8 +11,6 @@ from operator import or_
 
 from msgspec import MsgspecError, Raw, ValidationError, msgpack
 
-from rayft.actors.base import formats
-from rayft.actors.database.compat import binary_messages, typed_requests
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Request, Unknown
@@ -48,19 +44,14 @@ _decode_requests = msgpack.Decoder(list[_ANY_KIND]).decode  # type: ignore[valid
 _decode_replies = msgpack.Decoder(list[Reply]).decode
 
 
-def encode_requests(batch: Sequence[Request], server_format: int = formats.NEWEST) -> bytes:
-    """Encode requests in the newest form that a server of ``server_format`` reads."""
-    if server_format < formats.TYPED_MESSAGES:
-        older = (typed_requests.to_binary(request, server_format) for request in batch)
-        return binary_messages.encode_requests(older)
+def encode_requests(batch: Sequence[Request]) -> bytes:
+    """Encode the requests for one server."""
     return _PREFIX + _encode(batch)
 
 
 def decode_requests(data: bytes) -> list[Request]:
-    """The requests of a message in either form. Raises ``ValueError`` if it is damaged."""
-    if not data.startswith(_PREFIX):
-        return [typed_requests.from_binary(one) for one in binary_messages.decode_requests(data)]
-    body = memoryview(data)[len(_PREFIX) :]
+    """The requests of a message. Raises ``ValueError`` if it is damaged."""
+    body = _body(data)
     try:
         try:
             found: list[Request] = _decode_requests(body)
@@ -83,17 +74,19 @@ def _decode_one(raw: Raw) -> Request:
 
 
 def encode_replies(replies: Sequence[Reply]) -> bytes:
-    """Encode replies for one gateway, in the form in which its requests came."""
-    if replies and replies[0].legacy:
-        return binary_messages.encode_replies(replies)
+    """Encode the replies for one gateway."""
     return _PREFIX + _encode(replies)
 
 
 def decode_replies(data: bytes) -> list[Reply]:
-    """The replies of a message in either form. Raises ``ValueError`` if it is damaged."""
-    if not data.startswith(_PREFIX):
-        return binary_messages.decode_replies(data)
+    """The replies of a message. Raises ``ValueError`` if it is damaged."""
     try:
-        return _decode_replies(memoryview(data)[len(_PREFIX) :])
+        return _decode_replies(_body(data))
     except MsgspecError as error:
         raise ValueError(f"a message of replies is damaged: {error}") from error
+
+
+def _body(data: bytes) -> memoryview:
+    if not data.startswith(_PREFIX):
+        raise ValueError("a message is damaged, or comes from a release before 0.3.0")
+    return memoryview(data)[len(_PREFIX) :]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from rayft.bolt.versions import PROTOCOLS, Dialect
 
-__all__ = ["COLUMNS_DIALECT", "DIALECTS", "HANDLE_DIALECT", "ROWS_DIALECT", "dialect_number"]
+__all__ = ["DIALECTS", "HANDLE_DIALECT", "dialect_number"]
 
 # A place in this tuple stands for a dialect in messages: add only to its end.
 DIALECTS: tuple[Dialect, ...] = (
@@ -22,7 +22,6 @@ DIALECTS: tuple[Dialect, ...] = (
     PROTOCOLS[6, 1].dialect._replace(columns=True),
 )
 HANDLE_DIALECT = DIALECTS[8]
-ROWS_DIALECT, COLUMNS_DIALECT = 7, 9
 _NUMBERS = {dialect: number for number, dialect in enumerate(DIALECTS)}
 
 

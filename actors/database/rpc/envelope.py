@@ -1,13 +1,11 @@
 """The envelope around messages between servers: the sender, its cluster and incarnation.
 
-    version u8 | sender u32 | incarnation u64 | cluster 16 bytes (zeros: not known yet)
-    | directory 8 bytes | then messages, each length u32 | bytes                    (version 2)
+    version u8 | bytes in this head u16 | sender u32 | incarnation u64
+    | cluster 16 bytes (zeros: not known yet) | directory 8 bytes | format u16 | ...
+    | then messages, each length u32 | bytes
 
-    version u8 | bytes in this head u16 | sender ... directory as above | format u16 | ...
-    | then messages                                                                (version 3)
-
-Version 3 is for peers that are known to read it. Its head may grow: what is behind the fields known
-here is skipped. ``format`` is the newest one that the sender reads (``formats.py``).
+The head may grow: what is behind the fields known here is skipped. ``format`` is the newest one
+that the sender reads (``formats.py``).
 
 A server takes nothing
 
@@ -36,10 +34,7 @@ from rayft.actors.base import formats
 __all__ = ["Sender", "lost_directory_text"]
 
 VERSION = 3
-_VERSION_OF_ALL = 2  # read by servers of every format
-_FIRST_FORMAT = 2  # that has version 3
-_HEAD = struct.Struct("<BIQ16s8s")
-_GROWING_HEAD = struct.Struct("<BHIQ16s8sH")
+_HEAD = struct.Struct("<BHIQ16s8sH")
 _LENGTH = struct.Struct("<I")
 _NO_CLUSTER = bytes(16)
 _NO_DIRECTORY = ""
@@ -93,7 +88,7 @@ class Sender:
         # Nearly all messages of a peer have the same head, and so have ours. Both are made anew
         # whenever something changes that they depend on.
         self._taken_heads: dict[bytes, int] = {}  # with their senders
-        self._own_heads: dict[bool, bytes] = {}  # by whether it is the one that may grow
+        self._own_head = self._new_head()
 
     @property
     def cluster_id(self) -> str:
@@ -108,7 +103,7 @@ class Sender:
     def join(self, cluster_id: str) -> None:
         """Set the cluster's id, once it is known."""
         self._cluster = bytes.fromhex(cluster_id)
-        self._taken_heads, self._own_heads = {}, {}
+        self._taken_heads, self._own_head = {}, self._new_head()
 
     def set_members(self, directories: Mapping[int, str]) -> None:
         """Set the current members' ids, each with the directory that the membership names."""
@@ -118,12 +113,12 @@ class Sender:
 
     @property
     def common_format(self) -> int:
-        """The newest format that all members are known to read; who is not known reads the oldest.
+        """The newest format that all members read, or have to read in order to take part.
 
         May be asked by any thread.
         """
         others = self._members - {self.server_id}
-        announced = [self._formats.get(peer, formats.OLDEST) for peer in others]
+        announced = [self._formats.get(peer, formats.OLDEST_PEER) for peer in others]
         return min([self.newest_format, *announced])
 
     @property
@@ -165,7 +160,7 @@ class Sender:
         incarnation: int,
         directory: str = "",
         peers: Iterable[tuple[int, str]] = (),
-        format: int = formats.OLDEST,
+        format: int = formats.OLDEST_PEER,
     ) -> bool:
         """Record a peer's introduction and the directories it knows; return whether it is new."""
         if self.objection(server_id, incarnation, directory):
@@ -195,35 +190,27 @@ class Sender:
 
     # ----------------------------------------------------------------- messages
 
-    def seal(self, messages: Sequence[bytes], peer: int = 0) -> bytes:
-        """Wrap messages to a peer in the newest envelope that it is known to read."""
-        grows = min(self.newest_format, self._formats.get(peer, formats.OLDEST)) >= _FIRST_FORMAT
-        heads = self._own_heads
-        head = heads.get(grows)
-        if head is None:
-            head = heads[grows] = self._own_head(grows=grows)
-        parts = [head]
+    def seal(self, messages: Sequence[bytes]) -> bytes:
+        """Wrap messages to a peer."""
+        parts = [self._own_head]
         for message in messages:
             parts.append(_LENGTH.pack(len(message)))
             parts.append(message)
         return b"".join(parts)
 
-    def _own_head(self, *, grows: bool) -> bytes:
+    def _new_head(self) -> bytes:
         identity = (self.server_id, self.incarnation, self._cluster, bytes.fromhex(self.directory))
-        if grows:
-            return _GROWING_HEAD.pack(VERSION, _GROWING_HEAD.size, *identity, self.newest_format)
-        return _HEAD.pack(_VERSION_OF_ALL, *identity)
+        return _HEAD.pack(VERSION, _HEAD.size, *identity, self.newest_format)
 
     @staticmethod
     def sender_of(data: bytes) -> int:
-        """The sender's id that an envelope claims; 0 if it is too short."""
-        if len(data) < _HEAD.size:
-            return 0
-        return int.from_bytes(data[3:7] if data[0] == VERSION else data[1:5], "little")
+        """The sender's id that an envelope claims; 0 if it is too short, or of another version."""
+        is_readable = len(data) >= _HEAD.size and data[0] == VERSION
+        return int.from_bytes(data[3:7], "little") if is_readable else 0
 
     def open(self, data: bytes, refusals: dict[int, str]) -> list[bytes]:
         """Return the messages in an envelope, or none, with the reason put in ``refusals``."""
-        offset = _GROWING_HEAD.size
+        offset = _HEAD.size
         sender = self._taken_heads.get(data[:offset])
         if sender is None:
             sender, offset = self.sender_of(data), self._check_head(data, refusals)
@@ -242,38 +229,23 @@ class Sender:
 
     def _check_head(self, data: bytes, refusals: dict[int, str]) -> int:
         """Check an envelope's head, and return where its messages begin; 0 to reject it."""
-        if len(data) < _HEAD.size:
+        if not self.sender_of(data):  # 0.3.0 uses version 2 until it has been introduced
             return 0
         taken = self._taken_heads  # of before the check: another thread may ``join`` meanwhile
         offset: int
-        format = 0
-        if data[0] == VERSION and self.newest_format >= _FIRST_FORMAT:
-            if len(data) < _GROWING_HEAD.size:
-                return 0
-            version, offset, sender, incarnation, cluster, name, format = _GROWING_HEAD.unpack_from(
-                data
-            )
-            if offset < _GROWING_HEAD.size:
-                return 0
-        else:
-            version, sender, incarnation, cluster, name = _HEAD.unpack_from(data)
-            sender, offset = self.sender_of(data), _HEAD.size
-            if version != _VERSION_OF_ALL:
-                refusals[sender] = (
-                    f"speaks message format {version}, this server speaks up to "
-                    f"{VERSION if self.newest_format >= _FIRST_FORMAT else _VERSION_OF_ALL}"
-                )
-                return 0
+        sender: int
+        _, offset, sender, incarnation, cluster, name, format = _HEAD.unpack_from(data)
+        if offset < _HEAD.size:
+            return 0
         directory = _NO_DIRECTORY if name == bytes(_DIRECTORY_BYTES) else name.hex()
         reason = self._objection(sender, incarnation, cluster, directory)
         if reason:
             refusals[sender] = reason
             return 0
-        if format:
-            self._formats[sender] = format
+        self._formats[sender] = format
         for head in [head for head, whose in taken.items() if whose == sender]:
             del taken[head]
-        if offset == _GROWING_HEAD.size and sender in self._members:
+        if offset == _HEAD.size and sender in self._members:
             taken[data[:offset]] = sender
         return offset
 

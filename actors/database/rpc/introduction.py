@@ -30,14 +30,13 @@ class Introduction:
     directory: str = ""
     cluster_id: str = ""
     peers: tuple[tuple[int, str], ...] = ()  # directories that it knows of others, by server id
-    format: int = formats.OLDEST  # the newest that it reads (``formats.py``)
+    format: int = formats.OLDEST_PEER  # the newest that it reads (``formats.py``)
     version: str = ""  # of rayft, for people
     process: int = 0  # gateway: which of the processes that share its server's port
     open: bool = False  # gateway: whoever connects is an administrator
-    # Server: its reads that allow no staleness are linearizable, whoever leads.
-    exact_reads: bool = False
+    exact_reads: bool = False  # servers set it, or gateways of 0.3.0 ask the leader for all reads
     # Server: where it listens for channels (``connection.py``), and what proves that it is the one
-    # and that whoever connects was introduced. Nothing where its version has no channels.
+    # and that whoever connects was introduced.
     endpoints: tuple[str, ...] = ()
     secret: bytes = field(default=b"", repr=False)
     witness: bool = False  # server: it has no graph, and answers no queries

@@ -8,7 +8,7 @@ it from them::
     0xD3 image chunk   index u64, term u64, offset u64, total u64, then data
     0xD4 disk          free bytes u64
     0xD5 asked         question u32, term u32
-    0xD6 answered      question u32, unconfirmed u32, index u64
+    0xD6 answered      question u32, 4 zero bytes, index u64
     0xD7 connected     entries to apply u64, servers u8, then of each: id u32, incarnation u64
     0xD8 kind wanted   witness u8: 0 or 1
     0xD9 memory        data bytes u64, limit bytes u64, index u64
@@ -54,7 +54,7 @@ _CHUNK_FORM = struct.Struct("<BQQQQ")
 _DISK_FORM = _ENTRY_FORM = struct.Struct("<BQ")
 _MEMORY_FORM = struct.Struct("<BQQQ")
 _ASKED_FORM = struct.Struct("<BII")
-_ANSWERED_FORM = struct.Struct("<BIIQ")
+_ANSWERED_FORM = struct.Struct("<BI4xQ")
 _CONNECTED_HEAD = struct.Struct("<BQB")
 _CONNECTED_FORM = struct.Struct("<IQ")  # of each server
 
@@ -119,7 +119,7 @@ class EmptyEntryWanted:
 class FreshnessAsked:
     """A follower's request for the leader's read index.
 
-    ``term``: the sender's when this left, its low 32 bits. Versions that did not say it sent 0.
+    ``term``: the sender's when this left, its low 32 bits.
     """
 
     question: int
@@ -130,13 +130,11 @@ class FreshnessAsked:
 class FreshnessTold:
     """The leader's answer: all that was acknowledged by then has this log index, or a lower one.
 
-    ``unconfirmed`` is 0 if a majority has confirmed that the sender led. Leaders of versions that
-    did not ask one return the term of the question there.
+    A majority has confirmed that the sender led.
     """
 
     question: int
     index: int
-    unconfirmed: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -203,7 +201,7 @@ def encode_note(note: Note) -> bytes:
         case FreshnessAsked():
             return _ASKED_FORM.pack(_ASKED, note.question, note.term)
         case FreshnessTold():
-            return _ANSWERED_FORM.pack(_ANSWERED, note.question, note.unconfirmed, note.index)
+            return _ANSWERED_FORM.pack(_ANSWERED, note.question, note.index)
         case Connected():
             head = _CONNECTED_HEAD.pack(_CONNECTED, note.unapplied, len(note.servers))
             return head + b"".join(_CONNECTED_FORM.pack(*server) for server in note.servers)
@@ -229,8 +227,7 @@ def decode_note(data: bytes) -> Note:
         if data[0] == _ASKED and len(data) == _ASKED_FORM.size:
             return FreshnessAsked(*_ASKED_FORM.unpack(data)[1:])
         if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size:
-            _, question, unconfirmed, index = _ANSWERED_FORM.unpack(data)
-            return FreshnessTold(question, index, unconfirmed)
+            return FreshnessTold(*_ANSWERED_FORM.unpack(data)[1:])
         if data[0] == _CONNECTED:
             _, unapplied, count = _CONNECTED_HEAD.unpack_from(data)
             servers = data[_CONNECTED_HEAD.size :]

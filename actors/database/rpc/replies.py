@@ -51,7 +51,7 @@ class Reply(Struct, array_like=True, gc=False):
     body: bytes = b""  # RECORD messages, or the PackStream value that was asked for
     tail: bytes = b""  # the SUCCESS that ends the result
     attempt: int = 0  # the request's
-    legacy: bool = False  # the request's
+    reserved: bool = False  # keeps the places of the fields behind it
     committed: bool = False  # MORE, PARTIAL: the rows are those of a write that is committed
     stale: bool = False  # NOT_LEADER: the server's state is older than the read allows
     unwritten: bool = False  # the open transaction has nothing to commit so far
@@ -59,10 +59,10 @@ class Reply(Struct, array_like=True, gc=False):
 
     def answering(self, request: Request) -> Reply:
         """Address this reply to one sending of a request, and return it."""
-        self.attempt, self.legacy = request.attempt, request.legacy
+        self.attempt = request.attempt
         return self
 
 
 def lost_replies(replies: Iterable[Reply]) -> list[Reply]:
     """Small replies in place of those that take too much memory to keep."""
-    return [Reply(r.id, Status.LOST, attempt=r.attempt, legacy=r.legacy) for r in replies]
+    return [Reply(r.id, Status.LOST, attempt=r.attempt) for r in replies]

@@ -96,7 +96,6 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
     impersonated: str = ""  # the user with whose rights the request is to run
     connection: int = 0  # the client's connection, which owns its cursors and transactions
     timeout_ms: int = 0  # 0 means the server's limit
-    legacy: bool = False  # the request came in the form of format 3, and its reply must have it
     # For requests about one database: its name or alias. Empty means the user's home database.
     # Requests that continue a transaction are in that transaction's database.
     database: str = ""

@@ -22,7 +22,6 @@ from typing import Any
 
 from ray.exceptions import ActorUnavailableError, RayError
 
-from rayft.actors.base import formats
 from rayft.actors.base.logs import log
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.codec import encode_replies
@@ -207,11 +206,10 @@ class Transport:
                 continue
 
     def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
-        """Tell the gateways that understand it which members do not answer the leader."""
+        """Tell all gateways which members do not answer the leader."""
         for known in list(self._gateways.values()):
             try:
-                if known.format >= formats.TYPED_MESSAGES:
-                    known.handle.announce_unheard.remote(term, members)
+                known.handle.announce_unheard.remote(term, members)
             except RayError:
                 continue
 

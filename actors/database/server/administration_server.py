@@ -64,7 +64,7 @@ from rayft.graph.cypher.syntax.commands import (
     ShowServers,
     TransferTo,
 )
-from rayft.graph.errors import CypherSyntaxError, GraphError
+from rayft.graph.errors import CypherSyntaxError
 
 __all__ = [
     "AdminRequest",
@@ -176,7 +176,6 @@ class Administrator:
         has_users: whether the cluster has any, so that clients should have to log on.
         preferred: chooses the preferred leader.
         send: sends a note to another server.
-        log_format: the format that all members read (``formats.py``).
     """
 
     def __init__(
@@ -191,10 +190,8 @@ class Administrator:
         has_users: Callable[[], bool] = bool,
         preferred: PreferredLeader | None = None,
         send: Callable[[int, Note], None] = lambda peer, note: None,
-        log_format: Callable[[], int] = lambda: formats.NEWEST,
     ) -> None:
         self._send = send
-        self._log_format = log_format
         self._core = core
         self._reply = reply
         self._silent_ms = silent_ms
@@ -291,14 +288,6 @@ class Administrator:
         if isinstance(statement, TransferTo):
             self._transfer(pending, statement.server_id)
             return
-        if getattr(statement, "witness", False):
-            try:
-                formats.require(
-                    formats.WITNESSES, self._log_format(), "A membership with a witness"
-                )
-            except GraphError as error:
-                self._fail(pending.gateway, pending.request, error.message, error.code)
-                return
         change = self._change(statement)
         if change is None:  # the server to be added has not come yet
             self._wait(pending, None)

@@ -407,7 +407,6 @@ class Assembly:
             self.machine_thread.install,
             around.fail,
             new_worker=around.new_worker,
-            may_note=lambda: self.replica.format >= formats.COMMITTED_RECORDS,
         )
         self._build_loop(identity)
         has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
@@ -457,7 +456,6 @@ class Assembly:
             unhealthy=lambda: self.machine.unhealthy(),
             has_users=lambda: len(self.replica.users) > 0,
             send=lambda peer, note: inbox.post(SendNote(peer, note)),
-            log_format=lambda: self.sender.format_in_force,
             preferred=PreferredLeader(
                 settings.preferred_leaders,
                 settings.election_timeout_max_ms,

@@ -19,7 +19,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Protocol
 
-from rayft.actors.base import formats
 from rayft.actors.base.addresses import directories_of
 from rayft.actors.database.rpc import envelope
 from rayft.actors.database.rpc.peer_messages import (
@@ -209,7 +208,6 @@ class RaftServer:
         self._dismissed_ms: dict[int, int] = {}
         self._now_ms = 0
         self._news = False  # of this batch of events: see ``advance``
-        core.may_lease = False  # until a Tick has looked: a new leader may have had none
         sender.set_members(directories_of(core.membership))
         self._committed = core.membership
         self._note_committed()
@@ -289,8 +287,6 @@ class RaftServer:
         elif isinstance(event, AdminRequest | PeerRefused | GatewayMet | GatewayGone):
             self._administer(event)
         else:
-            if isinstance(event, Tick):
-                self.core.may_lease = self._sender.common_format >= formats.READ_LEASES
             self.core.step(event)
             if isinstance(event, PeerDown):
                 self._administer(event)
@@ -347,7 +343,7 @@ class RaftServer:
     def _send_note(self, peer: int, note: Note) -> None:
         if isinstance(note, FreshnessAsked):  # the term is a promise of this very moment
             note = replace(note, term=self.core.term & TERM_MASK)
-        self._network.send(peer, self._sender.seal([encode_note(note)], peer))
+        self._network.send(peer, self._sender.seal([encode_note(note)]))
 
     def _propose(self, proposal: Proposal) -> None:
         if proposal.generation == self._refused_generation:
@@ -458,4 +454,4 @@ class RaftServer:
         for message in messages:
             by_peer.setdefault(message.receiver, []).append(codec.encode(message))
         for peer, encoded in by_peer.items():
-            self._network.send(peer, self._sender.seal(encoded, peer))
+            self._network.send(peer, self._sender.seal(encoded))

@@ -21,7 +21,7 @@ import ray
 
 from rayft.actors.base.addresses import Place
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
-from rayft.actors.base.formats import installed_version, outdated_text
+from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
 from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.reader_pool import SWITCH_INTERVAL_SECONDS, ReaderPool
@@ -234,7 +234,7 @@ class ServerProcess:
         for newcomer in newcomers:
             if newcomer.kind == "server":
                 self._meet_server(newcomer)
-            elif self._transport.meet(newcomer):
+            elif newcomer.format >= OLDEST_PEER and self._transport.meet(newcomer):
                 server_id, key = newcomer.server_id, newcomer.key
                 self._inbox.post(GatewayMet(server_id, newcomer.address, newcomer.open, key))
                 self._announce_again()
@@ -250,6 +250,9 @@ class ServerProcess:
             return
         if self._assembly.server.was_removed(server_id):
             self._transport.refuse(newcomer, REMOVED, _left_text(server_id))
+            return
+        if max(newcomer.format, sender.format_in_force) < OLDEST_PEER:
+            self._end(OUTDATED, skipped_text(server_id))  # the old servers go on without this one
             return
         if sender.is_outdated(newcomer.format):
             text = outdated_text(newcomer.format, sender.format_in_force)

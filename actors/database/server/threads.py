@@ -92,8 +92,7 @@ class LogThread:
     """The log's thread: appends entries, and syncs once for all appends that are waiting.
 
     It implements ``event_loop.Log``. The commit index is written with the next append, or by itself
-    after a pause. ``may_note`` says whether every release that may open this log can read that
-    index.
+    after a pause.
     """
 
     def __init__(
@@ -105,10 +104,8 @@ class LogThread:
         on_failure: Callable[[BaseException], None],
         *,
         new_worker: NewWorker = Worker,
-        may_note: Callable[[], bool] = lambda: True,
     ) -> None:
         self._wal = wal
-        self._may_note = may_note
         self._committed = 0  # set by the loop, read by this thread
         self._last_index = 0
         self._snapshots = snapshots
@@ -136,7 +133,7 @@ class LogThread:
     ) -> None:
         def task() -> None:
             if hard_state is not None or reset is not None or entries:
-                self._note_committed()
+                self._wal.note_committed(self._committed)
                 self._wal.append(hard_state, entries, reset)
             if reset is not None or entries:
                 self._last_index = entries[-1].index if entries else 0
@@ -148,13 +145,10 @@ class LogThread:
         """Record the commit index for the next write, without waking the thread."""
         self._committed = index
 
-    def _note_committed(self) -> bool:
-        return self._may_note() and self._wal.note_committed(self._committed)
-
     def _sync(self) -> float:
         """Sync after a batch of tasks. Returns the seconds after which to be called again, or 0."""
         if not self._unsynced:
-            if self._note_committed():
+            if self._wal.note_committed(self._committed):
                 self._wal.append(None, ())  # the operating system syncs it some time
             return NOTE_SECONDS if self._committed < self._last_index else 0.0
         self._wal.sync()

@@ -8,7 +8,7 @@ it can be loaded here.
 
 from __future__ import annotations
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.engine_factory import FORBIDDEN
 from rayft.actors.database.execution.query_settings import QuerySettings
@@ -22,7 +22,6 @@ from rayft.bolt import status as codes
 from rayft.graph.cypher.functions.reserved import RESERVED_NAMES
 from rayft.graph.cypher.procedures.procedures import BUILT_IN
 from rayft.graph.errors import GraphError
-from rayft.graph.rights import Right
 
 __all__ = ["engine_change"]
 
@@ -31,7 +30,6 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
     """The log's command for a Register or SetLanguage request. Raises ``GraphError``."""
     request, identity = context.request, transaction_id(context)
     if isinstance(request, requests.SetLanguage):
-        formats.require(formats.DEFAULT_LANGUAGE, replica.format, "A default language")
         return log_commands.encode_language(LanguageChanged(request.version, identity))
     request = context.request_as(requests.Register)
     if not settings.user_functions:
@@ -53,9 +51,6 @@ def _check(name: str, registration: bytes, replica: Replica) -> None:
             )
         return
     found = read_registration(registration)
-    if found.right is not Right.READ:
-        what = "A function that requires a right"
-        formats.require(formats.RESTRICTED_FUNCTIONS, replica.format, what)
     if name in BUILT_IN if found.procedure else name.lower() in RESERVED_NAMES:
         raise GraphError(
             f"`{name}` is built in: choose another name.", code=codes.STATEMENT_ARGUMENT_ERROR

@@ -8,8 +8,8 @@ acknowledged before the question left. One question serves all reads that wait w
 Questions are counted. A read that allows no staleness needs an answer to one that left after it
 came, from a leader that a majority has confirmed (``actors/raft/leader.py``). Then it is
 linearizable, and no clock has a part in this. Other reads go by ``since``, the moment of the newest
-question. That also counts answers of leaders of an older version, which ask nobody, and the time in
-which this server leads. A leader that was deposed may not know it for one election time-out.
+question. That also counts the time in which this server leads. A leader that was deposed may not
+know it for one election time-out.
 """
 
 from __future__ import annotations
@@ -38,7 +38,6 @@ class _Question(NamedTuple):
 class _Answer(NamedTuple):
     question: _Question
     log_index: int
-    confirmed: bool
 
 
 class Freshness:
@@ -58,7 +57,7 @@ class Freshness:
         self._answered: deque[_Answer] = deque()  # in the order of the questions
         self._quiet_until = -inf
         self.since = -inf
-        self.confirmed = 0  # number of the newest question whose confirmed answer is applied
+        self.confirmed = 0  # number of the newest question whose answer is applied
 
     def ask(self, wanted: float, number: int = 0) -> bool:
         """Ask the leader for a read index if ``since`` < ``wanted`` or ``confirmed`` < ``number``.
@@ -94,16 +93,15 @@ class Freshness:
         self._quiet_until = -inf
         newest = self._answered[-1].question.number if self._answered else 0
         if len(self._answered) < QUESTIONS_MAX and question.number > newest:
-            self._answered.append(_Answer(question, note.index, not note.unconfirmed))
+            self._answered.append(_Answer(question, note.index))
         self.applied(applied_index)
 
     def applied(self, index: int) -> None:
         """Advance ``since`` and ``confirmed``, now that the log is applied up to ``index``."""
         while self._answered and self._answered[0].log_index <= index:
-            question, _, confirmed = self._answered.popleft()
+            question = self._answered.popleft().question
             self.since = max(self.since, question.asked)
-            if confirmed:
-                self.confirmed = max(self.confirmed, question.number)
+            self.confirmed = max(self.confirmed, question.number)
 
     def leads(self) -> None:
         """Mark the graph as current, because this server leads or did until now."""

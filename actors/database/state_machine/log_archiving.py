@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from rayft.actors.base.formats import TIMED_ENTRIES, require
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.replies import Status
@@ -65,7 +64,6 @@ class LogArchiving:
             executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
             return
         try:
-            require(TIMED_ENTRIES, replica.format, "An archive of the log")
             context.parameters = executor.parameters(context)
             with_users = context.parameters.get("users") is True
             for action in (_P.SHOW_USER, _P.SHOW_PRIVILEGE) if with_users else ():

@@ -164,22 +164,9 @@ _WHOLE_TRANSACTIONS = tuple(
     bytes((VERSION, kind)) for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES)
 )
 _TRANSACTIONS = (*_WHOLE_TRANSACTIONS, _STAGED)
-# The format that a kind of entry came with; those that are not here can be read by all versions.
-# (Whoever calls ``split`` with a time looks at the format.)
+# The format that a kind of entry came with. All servers read the kinds that are not here.
 FIRST_FORMATS = {
-    _KIND_FORMAT: 2,
-    _KIND_USERS: 2,
-    _KIND_ARCHIVED: formats.TIMED_ENTRIES,
-    _KIND_LANGUAGE: formats.DEFAULT_LANGUAGE,
-    _KIND_IN_DATABASES: formats.DATABASES,
-    _KIND_DATABASES: formats.DATABASES,
-    _KIND_DIGESTS_ASKED: formats.DATABASES,
-    _KIND_RESTORED_IN: formats.DATABASES,
     _KIND_RESTORED_ANEW: formats.REPAIR,
-    _KIND_MERGED: formats.DATABASES,
-    _KIND_PAST: formats.DATABASES,
-    _KIND_STAGED_PART: formats.STAGED_WRITES,
-    _KIND_STAGED: formats.STAGED_WRITES,
     _KIND_RESTORED_BRANCHES: formats.BACKUP_MANIFESTS,
     _KIND_STANDBY: formats.STANDBY_REPORTS,
 }

@@ -182,8 +182,6 @@ class Reading:
     def on_leader_index(self, note: FreshnessTold) -> None:
         """Record the leader's read index, and serve the reads that waited for it."""
         self.freshness.on_answer(note, self._replica.applied_index)
-        if note.unconfirmed:  # a leader of an older version has asked no majority
-            self._refuse_stale([pair for pair in self._too_old if _is_linearizable(pair[1])])
         self.serve()
 
     def leader_changed(self) -> None:

@@ -63,7 +63,7 @@ from rayft.actors.database.statements.restore_statements import (
     StandbyStatus,
     parse_restore,
 )
-from rayft.actors.database.storage.backup_file import BLOCKS, MAGIC, DatabasesHead, read_backup_head
+from rayft.actors.database.storage.backup_file import BLOCKS, MAGIC, read_backup_head
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.packed_blocks import RecordSplitter
 from rayft.actors.database.storage.roots import root_version
@@ -72,8 +72,6 @@ from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.branches.sharing import unfilled_index
 from rayft.graph.errors import CorruptionError, GraphError
-from rayft.graph.storage.cdc.change_log import ChangeLog
-from rayft.graph.storage.schema import SEARCHED
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.ttl import schedule_of
 
@@ -270,8 +268,6 @@ class Restorer:
 
             try:
                 head = read_backup_head(FileReader(*read_parts(parts), MAGIC)) if parts else None
-                if isinstance(head, DatabasesHead):  # clients of this version send its graph alone
-                    self._require(formats.DATABASES, "A backup of named databases")
                 if head is not None and head.format > BLOCKS:
                     self._require(formats.BACKUP_MANIFESTS, "A backup with a manifest")
                 if gathered.is_newer_than(root_version(formats.CHECKPOINTS)):
@@ -306,12 +302,6 @@ class Restorer:
                 self._require(formats.TIME_TO_LIVE, "A backup with time to live")
             if not upload.asked.follows:  # a standby takes all that its source has
                 upload.database.check_size(found)
-            if any(index.kind in SEARCHED for index in found.indexes()):
-                self._require(formats.SEARCHED_INDEXES, "Vector and full-text indexes")
-            if found.changes != ChangeLog():
-                self._require(formats.CHANGE_LOG, "A backup with a change log")
-            if found.projections.entries:
-                self._require(formats.PROJECTIONS, "A backup with projections")
             if found.triggers.by_name:
                 self._require(formats.TRIGGERS, "A backup with triggers")
         except Exception as error:

@@ -70,7 +70,6 @@ class StateSteps:
         if change is None:
             self._executor.reply(context, reply())
             return
-        formats.require(formats.ROLES, replica.format, "The denials of a backup")
         payload = log_commands.encode_users(UsersChanged(change, transaction_id(context)))
         self._writer.propose(payload, [(context, reply)])
 

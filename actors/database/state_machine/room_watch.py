@@ -24,7 +24,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from math import inf
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.failures import no_room
@@ -156,8 +156,7 @@ class RoomWatch:
         self.disk_refusal = self._disk_refusal() if leads else ""
         is_full = leads and any(room.memory_full for _, room in self._voters())
         self._pool.refusing = is_full or bool(self.disk_refusal)
-        understood = has_graph and self._replica.format >= formats.MEMORY_REPORTS
-        return [disk, memory] if understood else [disk]
+        return [disk, memory] if has_graph else [disk]
 
     def _log_memory(self, now: float) -> None:
         troubles = {s: text for s, r in self._rooms.items() if (text := r.memory_trouble(now))}

@@ -222,6 +222,8 @@ class StateMachine:
         if replica.soft_state.role is Role.LEADER and not replica.leading_term:
             replica.lead(term)
             log.info("elected leader", term=term, applied=replica.applied_index)
+            if replica.cluster_id:
+                self._raise_format()  # before any write: the log may be of an earlier release
             self._name_cluster()
 
     def _name_cluster(self) -> None:

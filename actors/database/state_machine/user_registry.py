@@ -29,8 +29,6 @@ from rayft.graph.errors import GraphError
 
 __all__ = ["identity", "shown_users", "users_change"]
 
-_USERS_SINCE = 2  # the format (``formats.py``) that users came with
-
 
 def users_change(
     context: RequestContext, replica: Replica, guard: Guard, unique: str
@@ -58,9 +56,6 @@ def users_change(
     decided = decide(change, users, replica.databases.directory, asker, unique if has_ids else "")
     if decided is None:
         return None
-    formats.require(_USERS_SINCE, replica.format, "Users")
-    if decided.needs_format_4:
-        formats.require(formats.ROLES, replica.format, "Roles, privileges and home databases")
     if any(role.former_names for role in decided.roles):
         formats.require(formats.IDENTITIES, replica.format, "The new name of a role")
     added = {privilege.action for role in decided.roles for privilege in role.added}

@@ -85,9 +85,7 @@ class InProcessGateway:
 
         self._server = server
         actor = SimpleNamespace(status=SimpleNamespace(remote=status))  # see ``call_actor``
-        self._router.meet(
-            Introduction("server", SERVER_ID, 1, actor, format=formats.NEWEST, exact_reads=True)
-        )
+        self._router.meet(Introduction("server", SERVER_ID, 1, actor, format=formats.NEWEST))
         self._advertise("")
         self._loop.call_later(SWEEP_SECONDS, self._sweep)
         self._thread.start()

@@ -38,17 +38,12 @@ class ChangeMetadata:
     gateway_address: str = ""
     impersonator: str | None = None
 
-    def values(self, *, format_4: bool) -> list[Any]:
-        """Encode the metadata for the log. Without ``format_4``, format 3 can read it."""
+    def values(self) -> list[Any]:
+        """Encode the metadata for the log."""
         common = [self.user, self.server, self.mode, self.started, self.committed]
-        if format_4:
-            flat = list(_flattened(dict(self.client_metadata)))
-            last = [] if self.impersonator is None else [self.impersonator]
-            return [*common, flat, self.client_address, self.gateway_address, *last]
-        pairs: list[Any] = []
-        for name, value in self.client_metadata.items():
-            pairs += (name, str(value) if isinstance(value, (dict, list)) else value)
-        return [*common, pairs]
+        flat = list(_flattened(dict(self.client_metadata)))
+        last = [] if self.impersonator is None else [self.impersonator]
+        return [*common, flat, self.client_address, self.gateway_address, *last]
 
     @staticmethod
     def of(values: list[Any]) -> ChangeMetadata:

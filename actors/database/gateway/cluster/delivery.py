@@ -25,7 +25,7 @@ from typing import Any
 
 from msgspec import Struct, structs
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.errors import NoLeader, NotDone, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.cluster import error_texts
@@ -336,19 +336,13 @@ class Delivery:
         self, client: Client, server: int, term: int, request: Request, deadline: float
     ) -> Ask:
         """Make the step that sends a request once. Raises ``ServerLost`` if the server is gone."""
-        known = self.view.servers.get(server)
-        if known is None:
+        if server not in self.view.servers:
             raise ServerLost
         request.term, request.acknowledged = term, next(iter(self._open))
         request.login, request.connection = client.login.number, client.number
         if client.impersonated or client.login.token_user:
-            if known.introduction.format < formats.ROLES:  # it would overlook both fields
-                raise NotLeader(error_texts.NO_ROLES)
             request.impersonated, request.token_user = client.impersonated, client.login.token_user
         if type(request) is Begin:
-            format = known.introduction.format
-            if request.serializable and format < formats.SERIALIZABLE_TRANSACTIONS:
-                raise NotLeader(error_texts.NOT_SERIALIZABLE)
             request.timeout_ms = max(ceil((deadline - self._timeout - self._clock()) * 1000), 1)
         if client.routed and server == self.view.home:
             return Ask(server, request, deadline, min(limits.ISOLATED_WRITE_SECONDS, self._timeout))
@@ -449,7 +443,7 @@ class Delivery:
             return followers[request.id % len(followers)]
         if request.staleness_ms_max != 0:
             return self._any_reader(request)
-        if not (self._is_reader(view.home) and view.servers[view.home].introduction.exact_reads):
+        if not self._is_reader(view.home):
             request.linearizable = True
             return 0
         leader = view.serving_leader
@@ -458,7 +452,7 @@ class Delivery:
             and leader != view.home
             and isinstance(request, Begin)
             and request.statement is not None
-            and view.has_format(leader, formats.TYPED_MESSAGES)
+            and leader in view.servers
             and (
                 (known := view.servers[leader]).waiting < LEADER_READS_MAX
                 or known.shares_processors
@@ -483,9 +477,7 @@ class Delivery:
         return usable and self.view.may_read(server_id)
 
     def _reads_parts(self, server_id: int) -> bool:
-        view = self.view
-        follows = server_id != view.leader and self._is_reader(server_id)
-        return follows and view.has_format(server_id, formats.COLUMNS)
+        return server_id != self.view.leader and self._is_reader(server_id)
 
     def _await_reader(
         self, client: Client, request: StateRequest, began: float, deadline: float

@@ -13,7 +13,6 @@ __all__ = [
     "NOT_ALONE",
     "NOT_ANSWERED",
     "NOT_BEGUN",
-    "NOT_SERIALIZABLE",
     "NO_ANSWER",
     "NO_CURRENT_READ",
     "NO_GRAPH",
@@ -22,7 +21,6 @@ __all__ = [
     "NO_PARTS",
     "NO_READER",
     "NO_RESULT",
-    "NO_ROLES",
     "OUT_OF_TIME",
     "OVERLOADED",
     "PARTS_LOST",
@@ -91,10 +89,6 @@ UNKNOWN_CHANGE = (
     "It is unknown whether this was done, because no majority of the servers answered in time. "
     "SHOW SERVERS shows it as soon as one does."
 )
-NOT_SERIALIZABLE = (
-    "The leader runs an older version, which has no serializable transactions. Nothing was done. "
-    "Try again when it is upgraded, or use the isolation level 'snapshot'."
-)
 ISOLATED = (
     "This server has lost its connection to a majority of the cluster, and does not lead any more. "
     "Nothing was done; use another server."
@@ -130,10 +124,6 @@ NOT_BEGUN = "{}: there is no transaction open on this connection. Nothing was do
 NO_GRAPH = (
     "The database 'system' has no graph: it answers SHOW commands and statements about servers. "
     "Open the session on another database for this query. Nothing was done."
-)
-NO_ROLES = (
-    "A server of this cluster runs an older version, which knows neither impersonation nor logins "
-    "with tokens. Try again when it has been upgraded. Nothing was done."
 )
 NO_HOME = "No server answers that could name your home database. Nothing was done; try again."
 

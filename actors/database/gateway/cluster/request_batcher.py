@@ -20,7 +20,7 @@ LINGER_SECONDS = 0.004
 
 
 class RequestBatcher:
-    """The outbox for one incarnation of a server, which reads formats up to ``server_format``.
+    """The outbox for one incarnation of a server.
 
     ``send`` takes a message, and may raise. ``lost`` is called with each request that was not sent.
     """
@@ -28,12 +28,10 @@ class RequestBatcher:
     def __init__(
         self,
         loop: asyncio.AbstractEventLoop,
-        server_format: int,
         send: Callable[[bytes], None],
         lost: Callable[[Request], None],
     ) -> None:
         self._loop = loop
-        self._format = server_format
         self._send = send
         self._lost = lost
         self._requests: list[Request] = []
@@ -65,7 +63,7 @@ class RequestBatcher:
         self._flushing = False
         for piece in _messages(batch):
             try:
-                self._send(encode_requests(piece, self._format))
+                self._send(encode_requests(piece))
             except Exception:
                 for request in piece:
                     self._lost(request)

@@ -158,7 +158,7 @@ class Router:
             return False
         if server := newcomer.kind == "server" and self.view.servers.get(newcomer.server_id):
             send = partial(self._send, newcomer)
-            self._outboxes[server] = RequestBatcher(self._loop, newcomer.format, send, self._lose)
+            self._outboxes[server] = RequestBatcher(self._loop, send, self._lose)
             self._drop_lost_servers()
             self._loop.call_soon(self._wake_for_leader)
         return True

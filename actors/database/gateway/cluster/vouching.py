@@ -15,7 +15,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.rpc.introduction import Introduction
@@ -54,7 +54,7 @@ async def vouch_for(
         if _is_vouched_for(late_ms, beat) and pulse.is_running():
             vouched_ms = late_ms
             for peer in view.servers:
-                if peer != server.server_id and view.has_format(peer, formats.VOUCHING):
+                if peer != server.server_id:
                     vouch = Vouch(
                         server=server.server_id, server_term=beat.term, leader=beat.leader
                     )

@@ -14,7 +14,7 @@ from typing import Any, Final
 from msgspec import structs
 from neo4j.time import DateTime
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     FIRST,
@@ -60,7 +60,7 @@ async def default_language(caller: Caller) -> int | None:
     except GraphError as error:
         if error.code != codes.DATABASE_UNAVAILABLE:
             raise
-        return 5  # an older server, which knows no other
+        return None
     return version
 
 
@@ -81,7 +81,7 @@ async def shown_databases(
         attempts.append((server, local))
     for server, request in attempts:
         request.for_aliases = for_aliases
-        if view.has_format(server, formats.DATABASES) and not view.is_witness(server):
+        if server in view.servers and not view.is_witness(server):
             with suppress(ServerLost, TimeoutError):
                 found = await caller.ask(server, request, limits.LISTING_SECONDS_MAX)
                 return Listing(decode_records(found["records"]), found["home"], found["inherited"])

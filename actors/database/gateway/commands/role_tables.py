@@ -54,8 +54,6 @@ class _Held:
 
 async def _fetch(context: Context, request: requests.StateRequest) -> _Listing:
     found = await context.caller.read(request)
-    if isinstance(found, list):  # from a server of an earlier release, which has no other roles
-        return _Listing(found, {name: role.encoded for name, role in FIRST_ROLES.items()}, {})
     return _Listing(found["users"], found["roles"], found["databases"])
 
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from neo4j.time import DateTime, Duration
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import NotDone
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
@@ -243,7 +243,7 @@ async def _stop_retries(
 
     async def tell(gateway: Introduction) -> None:
         own = [name for name in names if is_of_gateway(name, gateway.key)]
-        if own and gateway.key != view.key and gateway.format >= formats.TYPED_MESSAGES:
+        if own and gateway.key != view.key:
             found = await call_actor(gateway, "stop_retries", own, user)
             places.update(dict.fromkeys(own) if found is None else found)
 

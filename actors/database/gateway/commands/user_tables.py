@@ -5,15 +5,12 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
-from rayft.actors.base.errors import OLDER
 from rayft.actors.database.auth.users import CLUSTER
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
-from rayft.bolt import status as codes
 from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.syntax import commands as c
-from rayft.graph.errors import GraphError
 
 __all__ = ["FUNCTIONS", "Users", "own_name_unless_administrator", "own_user", "yields_all"]
 
@@ -36,7 +33,7 @@ async def own_name_unless_administrator(context: Context) -> str | None:
     if client.login.number == CLUSTER and not client.impersonated:
         return None
     user = await own_user(context)
-    administers = user.get("administers", "admin" in user["roles"])  # older servers do not say
+    administers = user.get("administers", False)
     return None if administers else client.impersonated or client.login.name
 
 
@@ -75,8 +72,6 @@ async def _users(context: Context, action: c.ShowUsers) -> Table:
 async def _user_commands(context: Context, action: c.ShowUserCommands) -> Table:
     """Statements that create the same users in another cluster."""
     users = await _all_users(context, with_hashes=True)
-    if not all("password" in user for user in users):
-        raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
     width = 3 if yields_all(context) else 1
     rows = []
     for user in users:

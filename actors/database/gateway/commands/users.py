@@ -11,20 +11,19 @@ from dataclasses import replace
 from typing import Any, Final
 
 from rayft.actors.base import formats
-from rayft.actors.base.errors import OLDER, NotDone, OutcomeUnknown
+from rayft.actors.base.errors import NotDone, OutcomeUnknown
 from rayft.actors.database.auth import role_changes
 from rayft.actors.database.auth import user_changes as changes
 from rayft.actors.database.auth.password_worker import hash_aside, matches_aside
 from rayft.actors.database.auth.passwords import PASSWORD_BYTES_MAX, is_allowed, is_own_hash
 from rayft.actors.database.auth.role_changes import refused
-from rayft.actors.database.auth.user_changes import Change, change_record, is_new_in_format_4
+from rayft.actors.database.auth.user_changes import Change, change_record
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.servers import ask_all
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Reply
-from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import GraphError
@@ -171,9 +170,6 @@ async def _check_old(caller: Caller, old: str, new: str) -> None:
 
 async def _send(caller: Caller, change: Change) -> Reply:
     """Have the leader change users. Its reply has a body if nothing has changed."""
-    leader = caller.view.serving_leader
-    if is_new_in_format_4(change) and leader and not caller.view.has_format(leader, formats.ROLES):
-        raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)
     own = isinstance(change, changes.OwnPassword)
     kind = requests.ChangeOwnPassword if own else requests.ChangeUsers
     reply = await caller.write(kind(change=_PACKER.pack(change_record(change))))

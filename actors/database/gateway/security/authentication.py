@@ -280,7 +280,7 @@ class Authenticator:
             return f"no administrator was created: {refusal}"
         users = await self._ask_until_answered(ShowUsers())
         if not any("admin" in user["roles"] and not user["suspended"] for user in users):
-            # The role admin is not the only way to be one. Servers of earlier releases do not say.
+            # The role admin is not the only way to be one.
             anybody = await self._ask_until_answered(Identify(name=""))
             if not anybody.get("administered") and self._tokens is None:
                 return NO_ADMINISTRATOR

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Any, Final
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.errors import NotDone
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
@@ -122,10 +122,6 @@ def _ask(delivery: Delivery, client: Client, name: str) -> Steps[str]:
     server = view.serving_leader or min(others, key=lambda one: one != view.home, default=0)
     if not server:
         raise ServerLost
-    if not view.has_format(server, formats.DATABASES) and not client.impersonated:
-        if name:  # a cluster with an older server has only the permanent names
-            raise _not_found(name)
-        return DEFAULT_DATABASE
     request = FindDatabase(database=name, read_only=True, staleness_ms_max=ANY_STALENESS)
     reply = yield from delivery.ask(client, request, server, 0, limits.INFORMATION_SECONDS_MAX)
     if reply.status is Status.FAILED and view.serving_leader:  # a new leader may be behind

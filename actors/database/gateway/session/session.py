@@ -18,7 +18,7 @@ from collections.abc import Callable, Generator
 from functools import lru_cache
 from typing import Any
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.logs import log
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
@@ -319,8 +319,7 @@ class Session:
             if metadata.get(options.SNAPSHOT) is True:
                 yield from transaction.open(away=transaction.begin.read_only)
                 view, server = self._delivery.view, transaction.server
-                if view.has_format(server, formats.COLUMNS):
-                    snapshot = f"{server}/{view.key}/{transaction.begin.id}"
+                snapshot = f"{server}/{view.key}/{transaction.begin.id}"
             elif not pipelined and any(not key.startswith("rayft.") for key in metadata):
                 yield from transaction.open()  # its client has labelled it for SHOW TRANSACTIONS
         name = transaction.database or known_name(self._delivery, self.client, self._database)

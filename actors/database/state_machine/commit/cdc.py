@@ -77,8 +77,7 @@ class ChangeStream:
             getattr(request, "gateway_address", ""),
             guard.impersonator(request) if self._replica.format >= formats.IDENTITIES else None,
         )
-        format_4 = self._replica.format >= formats.CHANGE_METADATA
-        write_set.capture = captured(before, write_set, metadata.values(format_4=format_4))
+        write_set.capture = captured(before, write_set, metadata.values())
 
     @staticmethod
     def check_writable(database: Database) -> None:
@@ -96,7 +95,6 @@ class ChangeStream:
 
     def write_sets_of(self, context: RequestContext) -> WriteSets:
         """The write sets that a ``ChangeLog`` request asks for. Raises ``GraphError``."""
-        formats.require(formats.CHANGE_LOG, self._replica.format, "A change log")
         wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
         database = context.database
         if "records" in wanted:

@@ -39,12 +39,8 @@ from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
 from rayft.graph.storage.writes.growth import catalog_bytes
 from rayft.graph.storage.writes.packed_changes import pack
-from rayft.graph.values import UUID, NumberVector
 
-__all__ = ["HeadLost", "Held", "Locked", "Part", "Pipeline", "Write", "check_format", "check_size"]
-
-# The format (``formats.py``) that VECTOR and UUID values came with.
-_NEW_VALUES_SINCE = 2
+__all__ = ["HeadLost", "Held", "Locked", "Part", "Pipeline", "Write", "check_size"]
 
 # The format (``formats.py``) from which on the log may have the packed form of write sets.
 _PACKED_SINCE = 5
@@ -173,7 +169,8 @@ class Pipeline:
             part.encoded = b""
 
     def _encode(self, write: Write, part: Part) -> None:
-        check_format(part.write_set, self._replica.format)
+        if self._replica.format < formats.TIME_TO_LIVE and writes_schedule(part.write_set):
+            formats.require(formats.TIME_TO_LIVE, self._replica.format, "Time to live")
         if not part.encoded and self._replica.format >= _PACKED_SINCE:
             part.encoded = pack(part.write_set) or b""
         part.encoded = part.encoded or encode(part.write_set)
@@ -248,18 +245,6 @@ class Pipeline:
 
 class HeadLost(BaseException):
     """The head no longer equals the log. Nothing catches this: the server restarts from its log."""
-
-
-def check_format(write_set: WriteSet, format: int) -> None:
-    """Raise ``GraphError`` if servers that read only ``format`` could not apply a write set."""
-    if format < _NEW_VALUES_SINCE and write_set.holds((NumberVector, UUID)):
-        formats.require(_NEW_VALUES_SINCE, format, "VECTOR and UUID values")
-    if format < formats.SEARCHED_INDEXES and write_set.creates_searched:
-        formats.require(formats.SEARCHED_INDEXES, format, "Vector and full-text indexes")
-    if format < formats.PROJECTIONS and write_set.projections:
-        formats.require(formats.PROJECTIONS, format, "Projections")
-    if format < formats.TIME_TO_LIVE and writes_schedule(write_set):
-        formats.require(formats.TIME_TO_LIVE, format, "Time to live")
 
 
 def check_size(size: int) -> None:

@@ -22,7 +22,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from math import inf
 
-from rayft.actors.base import formats, limits
+from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import Database
@@ -180,7 +180,7 @@ class Writer:
         has_others = self.waiting or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
         if not has_others or size <= 2 * limits.STAGED_PART_BYTES:
             return False
-        if self._replica.format < formats.STAGED_WRITES or self.room.disk_refusal:
+        if self.room.disk_refusal:
             return False
         if attempt.error is not None or not database.is_open or self._changes.captures(database):
             return False
@@ -353,8 +353,7 @@ class Writer:
         replica, now = self._replica, self._clock()
         ids, keys = (batch.ids, batch.keys) if batch is not None else ([], {})
         version = replica.speculate(payload, now, answers, ids, keys, written)
-        timed = replica.format >= formats.TIMED_ENTRIES
-        time_ms = int(self._executor.runtime.time_of_day() * 1000) if timed else 0
+        time_ms = int(self._executor.runtime.time_of_day() * 1000)
         entries = log_commands.split(payload, time_ms)
         in_stream = batch is not None and now - self._committed_at < limits.COMMIT_DELAY_MS / 1000
         self._host.post(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import fields
 from typing import Any
 
@@ -225,15 +224,3 @@ def test_the_last_administrator_cannot_be_locked_out(statements: list[str]) -> N
 def test_what_is_refused_says_why(statement: str, said: str) -> None:
     with pytest.raises(GraphError, match=said):
         State(statement)
-
-
-def test_what_earlier_releases_know_is_written_as_they_read_it() -> None:
-    users, directory = State().users, Directory()
-    old = user_changes.CreateUser("kay", HASH)
-    assert "home" not in change_record(old) and not user_changes.is_new_in_format_4(old)
-    decided = decide(old, users, directory)
-    stored = json.loads(decided.encode())
-    assert not decided.needs_format_4 and stored.keys() == {"users", "dropped"}
-    assert not {"home", "privileges"} & stored["users"][0].keys()
-    for new in (user_changes.AlterUser("bob", home="shop"), role_changes.CreateRole("s")):
-        assert user_changes.is_new_in_format_4(new) and decide(new, users, directory).needs_format_4

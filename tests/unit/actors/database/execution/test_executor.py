@@ -215,19 +215,16 @@ def test_replies_say_whether_there_is_anything_to_commit(machines: Machines) -> 
 
 
 @pytest.mark.parametrize("cause", ["idle", "late", "deposed"])
-@pytest.mark.parametrize("legacy", [False, True])
-def test_a_gateway_hears_that_it_must_not_commit(
-    machines: Machines, cause: str, legacy: bool
-) -> None:
+def test_a_gateway_hears_that_it_must_not_commit(machines: Machines, cause: str) -> None:
     timeout_ms = 1_000 if cause == "late" else 0
-    request = begin(machines, READ, timeout_ms=timeout_ms, legacy=legacy)
+    request = begin(machines, READ, timeout_ms=timeout_ms)
     machines.leader.take()
     if cause == "deposed":
         machines.leader.machine.role_changed(SoftState(Role.FOLLOWER, 2, 2))
     else:
         machines.leader.machine.sweep(machines.now + (2 if cause == "late" else 61))
     told = [(reply.id, reply.status) for reply in machines.leader.take().values()]
-    assert told == ([] if legacy else [(request.id, Status.ABORTED)])
+    assert told == [(request.id, Status.ABORTED)]
     assert transaction_of(machines, request) is None
 
 

@@ -350,14 +350,6 @@ def test_requests_that_run_together_keep_their_own_rights() -> None:
     assert cluster.nodes() == 2
 
 
-def test_a_restricted_function_waits_until_all_servers_check_its_right() -> None:
-    cluster = Cluster()
-    cluster.leader.machine.replica.format = 3
-    refused = cluster.change(*make_registration(treble, None, None, "administer"))
-    assert b"a server of this cluster runs an older version" in refused.body
-    assert cluster.register(treble).status is Status.DONE
-
-
 def _run_with(function: Callable[..., Any], query: str, **limits: Any) -> list[Any]:
     world: dict[str, Any] = {"now": 0, "random": random.Random(0)}
     registered = dict([make_registration(function, "f", None)])

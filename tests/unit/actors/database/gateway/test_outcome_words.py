@@ -9,10 +9,10 @@ import pytest
 from machines import Machines
 
 from rayft.actors.base import limits
-from rayft.actors.database.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.database.execution import results
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply, Status

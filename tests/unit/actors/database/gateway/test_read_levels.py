@@ -15,8 +15,8 @@ from router_fakes import Servers, run
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.base.formats import NEWEST
-from rayft.actors.database.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.gateway.session.options import begin_request
 from rayft.actors.database.rpc.introduction import Introduction
@@ -83,25 +83,6 @@ def test_what_is_refused(metadata: dict[str, Any]) -> None:
         access_of({"tx_metadata": metadata}, "linearizable")
 
 
-@pytest.mark.parametrize("exact", [True, False])
-def test_a_server_of_an_older_version_is_not_asked_for_a_linearizable_read(exact: bool) -> None:
-    """It would ask its leader, and that one no majority; leaders know how, of every version."""
-
-    async def test(servers: Servers) -> None:
-        servers.router.meet(Introduction("server", 1, 2, None, exact_reads=exact))
-        servers.router.meet(Introduction("server", 2, 2, None))
-        servers.elect(2, 5)
-        for allowed, server in ((0, 1 if exact else 2), (-1, 1)):
-            request = make_request(Autocommit, read_only=True, staleness_ms_max=allowed)
-            task = servers.start_reading(request)
-            to, sent = await servers.next()
-            assert (to, sent.linearizable) == (server, server == 2)
-            servers.answer(sent, Status.DONE)
-            assert (await task)[1] == server
-
-    run(test)
-
-
 def test_a_linearizable_read_that_its_server_refuses_goes_to_the_leader() -> None:
     async def test(servers: Servers) -> None:
         servers.router.meet(Introduction("server", 1, 2, None, exact_reads=True))
@@ -162,6 +143,7 @@ def test_an_idle_leader_is_offered_reads_and_declines_large_ones() -> None:
 def test_without_a_leader_a_read_fails_in_time_and_says_how_to_read_what_is_there() -> None:
     async def test(servers: Servers) -> None:
         request = make_request(Autocommit, read_only=True, staleness_ms_max=0)
+        servers.kill(1)  # the gateway's own
         task = servers.start_reading(request)
         await servers.skip(limits.LEADER_SECONDS_MAX - 1)
         assert not task.done()
@@ -231,8 +213,8 @@ def test_the_python_handle_says_it_too() -> None:
         for given, server, bookmark, allowed in (
             ({"read": "local", "staleness_ms": -1}, 1, 0, ANY_STALENESS),
             ({"read": "bookmark"}, 1, 7, -1),
-            ({"read": True}, 1, 7, 0),
-            ({"read": "linearizable"}, 1, 7, 0),
+            ({"read": True}, 2, 7, 0),
+            ({"read": "linearizable"}, 2, 7, 0),
             ({"read": False}, 2, 7, -1),
         ):
             task = asyncio.create_task(door.ask("run", query | given))

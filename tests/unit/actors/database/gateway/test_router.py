@@ -37,23 +37,6 @@ def test_a_write_goes_to_the_leader_with_its_term() -> None:
     run(test)
 
 
-@pytest.mark.parametrize(("format", "dialect"), [(2, 7), (3, 9), (4, 9)])
-def test_a_server_is_asked_for_what_it_can_write(format: int, dialect: int) -> None:
-    """Rows by columns (9) are new: a server of the version before writes the same client rows."""
-
-    async def test(servers: Servers) -> None:
-        newcomer = Introduction("server", 2, 2, None, format=format)
-        servers.router.meet(newcomer)
-        servers.elect(2, 5)
-        task = servers.start_writing(make_request(Autocommit, "CREATE ()", dialect=9))
-        _, sent = await servers.next()
-        assert sent.statement.dialect == dialect
-        servers.answer(sent, Status.DONE)
-        await task
-
-    run(test)
-
-
 def test_a_write_waits_for_a_leader() -> None:
     async def test(servers: Servers) -> None:
         task = asyncio.create_task(servers.deliver_write(servers.write()))

@@ -1,12 +1,11 @@
 """Serializable transactions, through the official driver."""
 
 import threading
-from dataclasses import replace
 
 import pytest
 from bolt_cluster import BoltCluster
 from neo4j import unit_of_work
-from neo4j.exceptions import ClientError, Neo4jError, TransientError
+from neo4j.exceptions import ClientError, TransientError
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.query_settings import QuerySettings
@@ -205,13 +204,3 @@ def test_what_is_kept_for_the_second_run_is_limited(driver, monkeypatch):
 def test_an_unknown_level_is_refused(driver, level):
     with driver.session() as session, pytest.raises(ClientError, match="snapshot, serializable"):
         session.begin_transaction(metadata={"rayft.isolation": level})
-
-
-def test_a_leader_that_would_overlook_the_level_is_not_asked(cluster, driver, monkeypatch):
-    server = cluster.routers[1].view.servers[cluster.leader()]
-    monkeypatch.setattr(server, "introduction", replace(server.introduction, format=2))
-    with driver.session() as session:
-        with pytest.raises(Neo4jError, match="older version") as refused:
-            session.begin_transaction(metadata=SERIALIZABLE).run("RETURN 1")
-        assert refused.value.is_retryable()
-        session.begin_transaction(metadata=SNAPSHOT).commit()

@@ -16,9 +16,9 @@ from websockets.http11 import Request
 
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.database.compat.first_handle import FirstHandleEndpoint
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.connections.pages import Pages
+from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
 from rayft.actors.database.gateway.security.authentication import (
     NO_ADMINISTRATOR,
     NOT_NEEDED,

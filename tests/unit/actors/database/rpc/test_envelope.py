@@ -72,13 +72,9 @@ def test_a_server_without_a_cluster_talks_to_any() -> None:
     assert opened(newcomer, Sender(3, 1, OTHER).seal([b"x"])) == []
 
 
-def test_another_format_is_refused_and_noise_ignored() -> None:
+def test_another_version_of_the_envelope_and_noise_are_ignored() -> None:
     receiver = Sender(1, 1, ONE)
-    refusals: dict[int, str] = {}
-    sealed = bytearray(Sender(2, 1, ONE).seal([b"x"]))
-    sealed[0] = 9
-    assert receiver.open(bytes(sealed), refusals) == []
-    assert "format 9" in refusals[2]
+    assert opened(receiver, b"\x02" + Sender(2, 1, ONE).seal([b"x"])[1:]) == []
     assert opened(receiver, b"") == []
     assert opened(receiver, b"noise") == []
 
@@ -164,7 +160,7 @@ def test_a_head_that_was_taken_is_judged_anew_when_something_has_changed() -> No
         receiver, peer = Sender(1, 1, ""), Sender(2, 3, ONE, "11" * 8)
         receiver.set_members({1: "", 2: ""})
         peer.met(1, 1, format=NEWEST)
-        sealed = peer.seal([b"x"], 1)
+        sealed = peer.seal([b"x"])
         assert opened(receiver, sealed) == opened(receiver, sealed) == [b"x"]
         return receiver, sealed
 

@@ -1,4 +1,4 @@
-"""Formats: what older versions have written is read for ever, and they are sent what they read.
+"""Formats: what older versions have written to disk is read for ever.
 
 The bytes below were written by the version that had the format. Never change them.
 """
@@ -9,16 +9,13 @@ import pickle
 from typing import Any
 
 import pytest
-from machines import Machines
+from little_cluster import LittleCluster
 
 from rayft.actors.base import formats
 from rayft.actors.base.errors import Outdated
 from rayft.actors.database.databases.directory import DatabaseRecord, DirectoryChange
-from rayft.actors.database.rpc.codec import decode_requests, encode_requests
 from rayft.actors.database.rpc.envelope import Sender
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.rpc.requests import Commit, Pull, Unknown
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.log_commands import (
     ClusterNamed,
@@ -33,16 +30,13 @@ from rayft.actors.database.state_machine.log_commands import (
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.snapshots import SnapshotMeta
 from rayft.actors.raft.messages import Entry, EntryKind
-from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.errors import GraphError
 
 CLUSTER = "0123456789abcdef" * 2
 DIRECTORY = "fedcba9876543210"
 
 # Server 2 in its life 7 says "hello".
-ENVELOPES = {
-    1: "02020000000700000000000000" + CLUSTER + DIRECTORY + "0500000068656c6c6f",
-    2: "032900020000000700000000000000" + CLUSTER + DIRECTORY + "02000500000068656c6c6f",
-}
+ENVELOPE = "032900020000000700000000000000" + CLUSTER + DIRECTORY + "04000500000068656c6c6f"
 ENTRIES = {
     1: [
         ("0102" + CLUSTER.encode().hex(), ClusterNamed(CLUSTER)),
@@ -78,30 +72,13 @@ ENTRIES = {
 }
 
 
-@pytest.mark.parametrize("format", ENVELOPES)
-def test_messages_of_each_format(format: int) -> None:
-    older = Sender(2, 7, CLUSTER, DIRECTORY, newest=format)
-    receiver = Sender(1, 1, CLUSTER)
-    older.met(1, 1, "", (), formats.NEWEST)
-    assert older.seal([b"hello"], 1).hex() == ENVELOPES[format]
-    assert receiver.open(bytes.fromhex(ENVELOPES[format]), {}) == [b"hello"]
-    assert Sender.sender_of(bytes.fromhex(ENVELOPES[format])) == 2
-
-
-def test_a_peer_is_sent_what_it_reads() -> None:
-    old, new = Sender(1, 1, CLUSTER, newest=1), Sender(2, 1, CLUSTER)
-    new.met(1, 1, "", (), 1)
-    old.met(2, 1, "", (), 2)
-    assert old.open(new.seal([b"x"], 1), {}) == [b"x"]
-    assert new.open(old.seal([b"y"], 2), {}) == [b"y"]
-    refusals: dict[int, str] = {}
-    new.met(1, 2, "", (), 2)  # it was upgraded, and goes back once more
-    assert old.open(new.seal([b"x"], 1), refusals) == []
-    assert refusals == {2: "speaks message format 3, this server speaks up to 2"}
+def test_the_envelope_of_the_last_release() -> None:
+    assert Sender(2, 7, CLUSTER, DIRECTORY, newest=4).seal([b"hello"]).hex() == ENVELOPE
+    assert Sender(1, 1, CLUSTER).open(bytes.fromhex(ENVELOPE), {}) == [b"hello"]
 
 
 def test_a_head_that_has_grown_is_read() -> None:
-    sealed = bytearray.fromhex(ENVELOPES[2])
+    sealed = bytearray.fromhex(ENVELOPE)
     size = int.from_bytes(sealed[1:3], "little")
     sealed[size:size] = b"news of a later version"
     sealed[1:3] = (size + 23).to_bytes(2, "little")
@@ -109,26 +86,22 @@ def test_a_head_that_has_grown_is_read() -> None:
 
 
 def test_the_format_that_all_members_read() -> None:
-    sender = Sender(1, 1, CLUSTER, newest=2)
+    sender = Sender(1, 1, CLUSTER, newest=5)
     sender.set_members({1: "", 2: "", 3: ""})
-    assert sender.common_format == 1  # nobody knows what the others read
-    sender.met(2, 1, "", (), 2)
-    assert (sender.common_format, sender.all_alike) == (1, True)
-    sender.met(3, 1, "", (), 1)
-    assert (sender.common_format, sender.all_alike) == (1, False)
-    sender.open(bytes.fromhex(ENVELOPES[2]).replace(b"\x02\0\0\0\x07", b"\x03\0\0\0\x07"), {})
-    assert (sender.common_format, sender.all_alike) == (2, True)
-    sender.format_in_force = 2
-    assert sender.is_outdated(1) and not sender.is_outdated(2)
+    sender.met(2, 1, "", (), 5)
+    assert (sender.common_format, sender.all_alike) == (4, True)  # nobody knows what 3 reads
+    sender.met(3, 1, "", (), 4)
+    assert (sender.common_format, sender.all_alike) == (4, False)
+    sender.open(Sender(3, 2, CLUSTER, newest=5).seal([]), {})
+    assert (sender.common_format, sender.all_alike) == (5, True)
+    sender.format_in_force = 5
+    assert sender.is_outdated(4) and not sender.is_outdated(5)
 
 
 @pytest.mark.parametrize("format", ENTRIES)
 def test_log_entries_of_each_format(format: int) -> None:
     for written, command in ENTRIES[format]:
         assert log_commands.decode(bytes.fromhex(written)) == command
-        if format > 1:
-            with pytest.raises((CorruptionError, Outdated), match=r"upgrade|install the version"):
-                Replica(format - 1).apply(entry(1, bytes.fromhex(written)))
 
 
 def entry(index: int, data: bytes) -> Entry:
@@ -168,33 +141,30 @@ def test_what_needs_a_newer_format_is_refused_for_a_while() -> None:
     assert error.value.code.startswith("Neo.TransientError")
 
 
-def test_values_that_came_later_are_written_when_all_servers_read_them() -> None:
-    machines = Machines()
-    leader = machines.lead(1)
-    new, plain = "CREATE ({v: vector([1, 2], 2, FLOAT32)})", "CREATE ({v: [1, 2]})"
-    leader.machine.replica.format = 1
-    requests = [machines.write(query) for query in (plain, new, "CREATE ({v: [uuid()]})", plain)]
-    failed = [Status.FAILED, Status.FAILED]
-    assert machines.done(*requests) == [Status.DONE, *failed, Status.DONE]
-    leader.machine.replica.format = 2
-    assert machines.done(machines.write(new)) == [Status.DONE]
-    assert machines.nodes(1) == machines.nodes(2) == 3
+@pytest.mark.parametrize(("running", "raised_to"), [(3, formats.NEWEST), (2, formats.OLDEST_PEER)])
+def test_a_stopped_cluster_of_an_earlier_release_goes_on(running: int, raised_to: int) -> None:
+    """Even if a server does not come back, and so never says what it reads."""
+    cluster = LittleCluster(newest_format=2)
+    cluster.write("CREATE (:Before)")
+    servers = list(cluster.servers.values())
+    for server in servers:
+        server.die()
+    del cluster._settings["newest_format"]
+    for server in servers[:running]:
+        server.start()
+    replicas = [server.machine.replica for server in servers[:running]]
+    assert cluster.pass_time(10.0, lambda: {one.format for one in replicas} == {raised_to})
+    cluster.write("CREATE ({v: vector([1, 2], 2, FLOAT32)})")
+    assert cluster.leader().view().node_count == 2
 
 
 def test_introductions_of_other_versions() -> None:
     here = Introduction("server", 2, 7, None, format=2, version="1.2")
     state: list[Any] = here.__getstate__()  # type: ignore[assignment]
     old, newer = Introduction.__new__(Introduction), Introduction.__new__(Introduction)
-    old.__setstate__(state[:9])  # before there were formats
+    old.__setstate__(state[:10])
     newer.__setstate__([*state, "more"])
-    assert (old.format, old.version, old.server_id) == (1, "", 2)
+    assert (old.format, old.version, old.server_id) == (2, "", 2)
     assert newer == here == pickle.loads(pickle.dumps(here))
     described = {"kind": "server", "server_id": 2, "incarnation": 7, "of a later version": 1}
     assert Introduction.of(None, described).incarnation == 7
-
-
-def test_an_operation_of_a_newer_gateway_does_not_spoil_the_others() -> None:
-    older = encode_requests([Commit(id=1, transaction=1), Pull(id=2, cursor=1)], 3)
-    data = bytearray(older)
-    data[16] = 50
-    assert list(map(type, decode_requests(bytes(data)))) == [Unknown, Pull]

@@ -35,7 +35,7 @@ NOTES = st.one_of(
     st.builds(DiskRoom, U64),
     st.builds(EmptyEntryWanted, U64),
     st.builds(FreshnessAsked, U32, U32),
-    st.builds(FreshnessTold, U32, U64, U32),
+    st.builds(FreshnessTold, U32, U64),
     st.builds(Connected, st.lists(st.tuples(U32, U64), max_size=5).map(tuple), U64),
 )
 
@@ -64,13 +64,8 @@ def test_noise_is_refused_or_is_a_note(data: bytes) -> None:
         pass
 
 
-def test_older_versions_read_a_question_as_one_number_and_return_it() -> None:
-    asked = encode_note(FreshnessAsked(7, term=3))
-    (number,) = struct.unpack("<Q", asked[1:])
-    answer = struct.pack("<BQQ", 0xD6, number, 99)
-    assert decode_note(answer) == FreshnessTold(7, 99, unconfirmed=3)
-    # What they ask, and how they want to be answered.
-    assert decode_note(struct.pack("<BQ", 0xD5, 7)) == FreshnessAsked(7, term=0)
+def test_a_read_index_has_the_form_of_the_last_release() -> None:
+    assert encode_note(FreshnessAsked(7, term=3)) == struct.pack("<BII", 0xD5, 7, 3)
     assert encode_note(FreshnessTold(7, 99)) == struct.pack("<BQQ", 0xD6, 7, 99)
 
 

@@ -29,7 +29,7 @@ def filled(kind, **given):
         other = {bool: True, int: number + 10, bytes: b"\xa0", str: field.name, list[str]: ["a"]}
         other |= {list[str] | None: ["b"], TokenUser | None: TokenUser("ada", ("reader",))}
         values[field.name] = other.get(field.type, STATEMENT)
-    return kind(**{**values, "legacy": False, **given})
+    return kind(**{**values, **given})
 
 
 @pytest.mark.parametrize("kind", KINDS)
@@ -37,43 +37,10 @@ def test_every_field_arrives(kind):
     assert decode_requests(encode_requests([filled(kind)] * 2)) == [filled(kind)] * 2
 
 
-SINCE_FORMAT_4 = (
-    requests.Release,
-    requests.QueryStatistics,
-    requests.Vouch,
-    requests.FreeMemory,
-    requests.EraseDeletedData,
-    requests.FindDatabase,
-    requests.ShowDatabases,
-    requests.ShowBranches,
-    requests.ShowPast,
-    requests.ChangeDatabases,
-)
-
-
-@pytest.mark.parametrize("kind", [kind for kind in KINDS if kind not in SINCE_FORMAT_4])
-def test_a_server_of_format_3_is_asked_the_same(kind):
-    since_format_4 = {"only_if_small": False, "client_address": "", "gateway_address": ""}
-    of_all = {"database": "", "impersonated": "", "token_user": None}
-    if kind is requests.Begin:
-        of_all |= {"catalog_only": False}
-    if kind is requests.ShowUsers:
-        of_all |= {"wanted": "users", "users": [], "roles": []}
-    if kind is requests.ShowMyself:
-        of_all |= {"with_privileges": False, "calls": []}
-    request = filled(kind, **of_all, **(since_format_4 if kind is requests.Begin else {}))
-    data = encode_requests([request], 3)
-    assert not data.startswith(PREFIX)
-    assert decode_requests(data) == [structs.replace(request, legacy=True)]
-
-
-@pytest.mark.parametrize("legacy", [False, True])
-@pytest.mark.parametrize("mark", ["committed", "stale"])
-def test_a_reply_has_the_form_of_its_request(legacy, mark):
-    reply = Reply(1, Status.MORE, 2, 3, b"4", b"5", **{mark: True})
-    data = encode_replies([reply.answering(requests.Pull(cursor=1, attempt=6, legacy=legacy))])
-    assert data.startswith(PREFIX) is not legacy
-    assert decode_replies(data) == [reply]
+def test_a_reply_has_the_fields_of_the_last_release_in_their_places():
+    data = encode_replies([Reply(1, Status.MORE, attempt=6, committed=True, database="d")])
+    fields = [1, 1, 0, 0, b"", b"", b"", 6, False, True, False, False, "d"]
+    assert data == PREFIX + msgpack.encode([fields])
 
 
 def test_what_a_newer_version_adds_is_skipped():
@@ -91,7 +58,7 @@ def test_what_a_newer_version_adds_is_skipped():
 def test_a_message_that_is_cut_short_is_refused():
     message = encode_requests([filled(requests.Begin)])
     for size in range(1, len(message)):
-        with pytest.raises(ValueError, match=r"damaged|shorter"):
+        with pytest.raises(ValueError, match=r"damaged"):
             decode_requests(message[:size])
 
 

@@ -30,7 +30,6 @@ from rayft.actors.raft.messages import (
     SnapshotChunk,
     SnapshotSaved,
     Tick,
-    TransferLeadership,
     VoteReply,
     VoteRequest,
 )
@@ -243,14 +242,6 @@ def test_reads_wait_for_a_majority() -> None:
     follower = cluster.nodes[2]
     follower.advance(ReadRequest(6))
     assert follower.machine.failed == [6]
-
-
-def test_a_leader_that_was_asked_to_lead_does_not_know_yet_who_understands_leases() -> None:
-    cluster = Cluster()
-    cluster.elect(1).advance(TransferLeadership(7, 2))
-    cluster.settle()
-    assert cluster.nodes[2].core.role is Role.LEADER
-    assert not cluster.nodes[2].core.may_lease
 
 
 def test_a_deposed_leader_is_told_and_its_reads_fail() -> None:

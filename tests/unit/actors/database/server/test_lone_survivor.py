@@ -15,7 +15,6 @@ from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS
-from rayft.actors.database.storage.wal import WriteAheadLog
 from rayft.bolt.messages import Record
 from rayft.bolt.records import decode_messages
 from tests.make_request import Autocommit, make_request
@@ -101,11 +100,3 @@ def test_a_driver_reads_from_it(uncommitted: bool) -> None:
         with cluster.driver(leader) as driver, driver.session() as session:
             query = neo4j.Query("MATCH (n) RETURN count(n)", metadata={"rayft.read": "local"})
             assert session.run(query).single(strict=True)[0] == 1
-
-
-def test_a_log_that_the_released_version_may_open_has_nothing_new_in_it() -> None:
-    cluster = LittleCluster(newest_format=2)
-    cluster.write("CREATE (:N)")
-    cluster.pass_time(1.0)
-    for server in cluster.servers.values():
-        assert WriteAheadLog(server.disk.copy()).open().committed == 0

@@ -7,7 +7,6 @@ from itertools import chain, permutations
 import pytest
 from little_cluster import GATEWAY, LittleCluster, Server
 
-from rayft.actors.base import formats
 from rayft.actors.base.errors import Restart
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -116,15 +115,6 @@ def test_its_log_does_not_grow_for_ever() -> None:
     witness.die()
     witness.start()
     assert witness.core.log.snapshot.index > 40
-
-
-def test_all_servers_must_know_of_witnesses() -> None:
-    cluster = LittleCluster(2, newest_format=formats.WITNESSES - 1)
-    cluster.join()
-    reply = cluster.ask(Administer, "ADD SERVER 3 AT '10.0.0.3:7000' AS WITNESS")
-    assert reply.status is Status.FAILED
-    assert "runs an older version" in reply.body.decode()
-    assert cluster.leader().core.membership.ids == (1, 2)
 
 
 @pytest.mark.parametrize(

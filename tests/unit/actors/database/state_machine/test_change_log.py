@@ -150,11 +150,8 @@ def test_selectors() -> None:
             changes(machines, begin, selectors=[wrong])
 
 
-@pytest.mark.parametrize("log_format", [3, 4])
-def test_metadata_is_what_neo4js_clients_read(log_format: int) -> None:
-    """While a server of format 3 may run, the log has what that can read."""
+def test_metadata_is_what_neo4js_clients_read() -> None:
     machines = started()
-    machines.leader.machine.replica.format = log_format
     ((begin,),) = rows(machines, "CALL db.cdc.current()")
     own = {"tags": ["map", 1, [None]], "by": {"app": "shop", "more": {}}}
     addresses = {"client_address": "10.0.0.9:5000", "gateway_address": "10.0.0.1:7687"}
@@ -166,10 +163,7 @@ def test_metadata_is_what_neo4js_clients_read(log_format: int) -> None:
         metadata["txStartTime"].utcoffset() == metadata["txCommitTime"].utcoffset() == timedelta(0)
     )
     found = [metadata[name] for name in ("txMetadata", "connectionClient", "connectionServer")]
-    if log_format == 4:
-        assert found == [own, *addresses.values()]
-    else:
-        assert found == [{name: str(value) for name, value in own.items()}, None, None]
+    assert found == [own, *addresses.values()]
 
 
 @pytest.mark.parametrize("mode", ["DIFF", "FULL"])
@@ -190,10 +184,6 @@ def test_identifiers_that_are_not_valid() -> None:
     with pytest.raises(GraphError, match="txLogEnrichment") as error:
         rows(machines, "CALL db.cdc.current()")
     assert error.value.code == "Neo.DatabaseError.ChangeDataCapture.Disabled"
-    replica = machines.leader.machine.replica
-    replica.format = 2  # a server of the version before may run
-    assert machines.done(ask(machines, mode="FULL")) == [Status.FAILED]
-    replica.format = 3
     machines.done(ask(machines, mode="FULL"))
     ((old,),) = rows(machines, "CALL db.cdc.current()")
     machines.done(ask(machines, mode="OFF"))

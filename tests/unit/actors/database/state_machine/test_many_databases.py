@@ -11,7 +11,6 @@ from rayft.actors.base import limits
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.databases.directory import decode_records
 from rayft.actors.database.rpc import requests
-from rayft.actors.database.rpc.codec import decode_requests, encode_requests
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.peer_messages import FreshnessTold, SendNote
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -329,15 +328,6 @@ def test_procedures_know_the_name_of_their_database(bench: Bench) -> None:
         "RETURN metadata.databaseName"
     )
     assert values(bench.query("captured", query)) == ["captured"]
-
-
-def test_an_older_server_is_sent_no_request_for_another_database() -> None:
-    sent = [Begin(id=1, database=name) for name in ("", "memgraph", "one")]
-    assert list(map(type, decode_requests(encode_requests(sent, 3)))) == [
-        Begin,
-        Begin,
-        requests.Unknown,
-    ]
 
 
 @pytest.mark.parametrize(

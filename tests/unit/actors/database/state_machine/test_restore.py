@@ -457,15 +457,6 @@ def test_a_head_of_another_format(machines: Machines) -> None:
             read_backup_head(FileReader(*read_parts([text]), MAGIC))
 
 
-def test_a_backup_that_older_servers_cannot_read(machines: Machines) -> None:
-    data, found = backup_of(1, ChangeLog("FULL", next=5))
-    machines.leader.machine.replica.format = 2
-    assert "a server of this cluster runs an older version" in said(Client(machines).restore(data))
-    machines.leader.machine.replica.format = 3
-    assert Client(machines).restore(data).status is Status.DONE
-    assert digests(machines) == {found}
-
-
 def test_a_file_in_parts_of_any_size() -> None:
     data, found = backup_of(20)
     for size in (1, 7, 100, len(data)):

@@ -1,1 +1,0 @@
-"""What is kept only for servers, gateways and handles of earlier releases."""
