@@ -144,10 +144,12 @@ class Cursor:
             close = self.brackets.close.get(at + 1, at)
             return self.kinds[close + 1] != "WHEN"
         if kind == "CASE":
-            return self.kinds[at - 1] == "CASE" or not (follows == "WHEN" or self._operand(at + 1))
-        return not (kind in ("DISTINCT", "NOT") and self._operand(at + 1))
+            return self.kinds[at - 1] == "CASE" or not (
+                follows == "WHEN" or self.begins_operand(at + 1)
+            )
+        return not (kind in ("DISTINCT", "NOT") and self.begins_operand(at + 1))
 
-    def _operand(self, at: int) -> bool:
+    def begins_operand(self, at: int) -> bool:
         """Whether an operand can begin at a token that may as well go on with what is before."""
         kind = self.kinds[at]
         return kind in _OPERAND_BEGIN or kind in self.keyword_names

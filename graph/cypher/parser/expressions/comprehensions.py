@@ -30,7 +30,7 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.trees import substitute
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.parser.expressions import ExpressionParser
+    from rayft.graph.cypher.parser.expressions.operands import ExpressionParser
 
 __all__ = ["all_reduce", "gathered", "makes_map", "map_comprehension"]
 

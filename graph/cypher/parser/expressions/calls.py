@@ -1,0 +1,141 @@
+"""Calls of functions, and the functions whose arguments have a syntax of their own."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from rayft.graph.cypher.parser.expressions.comprehensions import (
+    all_reduce,
+    gathered,
+)
+from rayft.graph.cypher.parser.expressions.operators import NORMAL_FORMS
+from rayft.graph.cypher.parser.lexer import (
+    NAMES,
+)
+from rayft.graph.cypher.parser.load import PLACE_FUNCTIONS, place_in_file
+from rayft.graph.cypher.parser.types import accept_not_null, read_coordinates
+from rayft.graph.cypher.syntax import (
+    CountStar,
+    Expression,
+    FunctionCall,
+    IsNull,
+    Literal,
+    Property,
+)
+from rayft.graph.values.number_vectors import DISTANCES, NORMS
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.parser.expressions.operands import ExpressionParser
+
+__all__ = ["read_call", "read_count"]
+
+# The sides that trim can name, and the functions that cut blanks there.
+_SIDES: Final = {"BOTH": "trim", "LEADING": "ltrim", "TRAILING": "rtrim"}
+# What can follow the name of a side; before anything else it is a variable.
+_AFTER_SIDE: Final = NAMES | {"CASE", "FLOAT", "INTEGER", "NULL", "PARAMETER", "STRING"}
+# Bare words that functions take as their last argument.
+_LAST_WORDS: Final = {
+    "normalize": NORMAL_FORMS,
+    "vector_distance": DISTANCES,
+    "vector_norm": NORMS,
+}
+# Functions that take more after ``CYPHER 25``: see ``functions/hidden.py``.
+_WIDER: Final = frozenset({"tostring", "tostringlist", "tostringornull"})
+
+
+def read_call(parser: ExpressionParser) -> Expression:
+    position = parser.starts[parser.at]
+    parts = [parser.any_name("a function name")]
+    while parser.accept("."):
+        parts.append(parser.any_name("a function name"))
+    name = ".".join(parts).lower()
+    parser.expect("(")
+    word = "" if name in parser.own_functions else name  # what it may mean to the parser
+    if word == "trim" and parser.kinds[parser.at] != ")":
+        return _trim(parser, position)
+    if word == "allreduce":
+        return all_reduce(parser, position)
+    if word == "property_exists":
+        return _property_exists(parser, position)
+    distinct = parser.distinct()
+    if not distinct and parser.kinds[parser.at] == "ALL" and parser.begins_operand(parser.at + 1):
+        # ``count(ALL x)`` is ``count(x)``; ``count(all(x IN list WHERE ...))`` is not.
+        parser.at += parser.kinds[parser.at + 1] != "("
+    arguments: list[Expression] = []
+    if not parser.accept(")"):
+        arguments.append(parser.climb(1))
+        while parser.accept(","):
+            arguments.append(_last_word(parser, word) or parser.climb(1))
+        if not parser.accept(")"):
+            parser.fail("','", "')'")
+    wider = parser.asked == "25" and word in _WIDER
+    name = "@" + name if wider else parser.own_functions.get(name, name)
+    if word == "uuid" and not arguments:
+        name = "uuid.random"
+    if word in PLACE_FUNCTIONS and not arguments:
+        return place_in_file(parser, name, position)
+    found = gathered(word, arguments, distinct)
+    return found or FunctionCall(name, tuple(arguments), distinct, position=position)
+
+
+def read_count(parser: ExpressionParser) -> Expression:
+    at = parser.at
+    if parser.kinds[at + 2] != "*":
+        return read_call(parser)
+    parser.at += 3
+    parser.expect(")")
+    return CountStar(position=parser.starts[at])
+
+
+def _last_word(parser: ExpressionParser, function: str) -> Expression | None:
+    """Read the bare word at the end of ``normalize(s, NFC)`` and its like, if it is next."""
+    at = parser.at
+    if function == "vector":
+        name = read_coordinates(parser)
+        if name is not None:
+            accept_not_null(parser)
+        if name is None or parser.kinds[parser.at] != ")":
+            parser.at = at
+            return None
+        return Literal(name, position=parser.starts[at])
+    words = _LAST_WORDS.get(function, ())
+    if parser.kinds[at + 1] != ")" or parser.kinds[at] != "NAME":
+        return None
+    word = parser.values[at].upper()
+    if word not in words:
+        return None
+    parser.at = at + 1
+    return Literal(word, position=parser.starts[at])
+
+
+def _trim(parser: ExpressionParser, position: int) -> Expression:
+    """Read what follows ``trim(``: ``[[LEADING|TRAILING|BOTH] [character] FROM] string)``."""
+    side = ""
+    if parser.kinds[parser.at + 1] in _AFTER_SIDE:
+        side = next((side for side in _SIDES if parser.accept_word(side)), "")
+    character: Expression | None = None
+    if parser.accept_any("FROM"):
+        subject = parser.climb(1)
+    else:
+        subject = parser.climb(1)
+        if parser.accept_any("FROM"):
+            character, subject = subject, parser.climb(1)
+        elif side:
+            parser.fail("FROM")
+    if not parser.accept(")"):
+        parser.fail("')'") if character or side else parser.fail("FROM", "')'")
+    if character is None:
+        return FunctionCall(_SIDES[side or "BOTH"], (subject,), position=position)
+    which = Literal(side or "BOTH", position=position)
+    return FunctionCall("trim", (subject, character, which), position=position)
+
+
+def _property_exists(parser: ExpressionParser, position: int) -> Expression:
+    """Read ``PROPERTY_EXISTS(n, key)``, whose second argument is a name."""
+    parser.deeper()
+    subject = parser.climb(1)
+    parser.expect(",")
+    key = parser.any_name("a property key")
+    parser.expect(")")
+    parser.depth -= 1
+    return IsNull(Property(subject, key, position=position), True, position=position)

@@ -1,0 +1,99 @@
+"""Expressions that bind a variable to each item of a list, or to each match of a pattern."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from rayft.graph.cypher.syntax import (
+    Expression,
+    ListComprehension,
+    PatternComprehension,
+    Quantifier,
+    Reduce,
+)
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.parser.expressions.operands import ExpressionParser
+
+__all__ = [
+    "read_extract_or_filter",
+    "read_list_comprehension",
+    "read_pattern_comprehension",
+    "read_quantifier",
+    "read_reduce",
+]
+
+
+def read_list_comprehension(parser: ExpressionParser) -> Expression:
+    at = parser.at
+    position = parser.starts[at]
+    parser.at += 1
+    parser.deeper()
+    variable, source = parser.binding()
+    predicate = parser.part("WHERE", at)
+    projection = parser.part("|", at)
+    if not parser.accept("]"):
+        parser.fail("']'") if projection else parser.fail("'|'", "']'")
+    parser.depth -= 1
+    return ListComprehension(variable, source, predicate, projection, position=position)
+
+
+def read_pattern_comprehension(parser: ExpressionParser) -> Expression:
+    at = parser.at
+    position = parser.starts[at]
+    parser.at += 1
+    parser.deeper()
+    path = parser.path()
+    predicate = parser.part("WHERE", at)
+    projection = parser.part("|", at)
+    if projection is None:
+        if predicate is not None:
+            parser.fail("'|'")
+        parser.fail("WHERE", "'|'")
+    parser.expect("]")
+    parser.depth -= 1
+    return PatternComprehension(path, predicate, projection, position=position)
+
+
+def read_quantifier(parser: ExpressionParser) -> Expression:
+    at = parser.at
+    parser.at += 1
+    parser.expect("(")
+    parser.deeper()
+    variable, source = parser.binding()
+    parser.expect("WHERE")
+    predicate = parser.climb(1)
+    parser.expect(")")
+    parser.depth -= 1
+    return Quantifier(
+        parser.values[at].lower(), variable, source, predicate, position=parser.starts[at]
+    )
+
+
+def read_reduce(parser: ExpressionParser) -> Expression:
+    position = parser.starts[parser.at]
+    parser.at += 2
+    parser.deeper()
+    accumulator = parser.name("a variable")
+    parser.expect("=")
+    initial = parser.climb(1)
+    parser.expect(",")
+    variable, source = parser.binding()
+    parser.expect("|")
+    body = parser.climb(1)
+    parser.expect(")")
+    parser.depth -= 1
+    return Reduce(accumulator, initial, variable, source, body, position=position)
+
+
+def read_extract_or_filter(parser: ExpressionParser) -> Expression:
+    """Read the older forms ``extract(x IN list | e)`` and ``filter(x IN list WHERE p)``."""
+    at = parser.at
+    parser.at += 2
+    parser.deeper()
+    variable, source = parser.binding()
+    predicate = parser.part("WHERE", at + 1)
+    projection = parser.part("|", at + 1)
+    parser.expect(")")
+    parser.depth -= 1
+    return ListComprehension(variable, source, predicate, projection, position=parser.starts[at])

@@ -1,0 +1,319 @@
+"""Operators, by precedence climbing.
+
+::
+
+    OR  <  XOR  <  AND  <  NOT  <  = <> < <= > >=  <  IN, STARTS WITH, =~, IS NULL ...
+        <  + - ||  <  * / %  <  ^  <  unary + -  <  .key [index] :Label
+
+All binary operators associate to the left; ``a < b <= c`` is one chain. ``climb(level)`` reads an
+operand and then every operator that binds at least as tightly as ``level``; one method for each
+family of operators. AND, OR and XOR are associative even with nulls, so a long chain of them
+becomes a balanced tree: a filter of ten thousand alternatives is legal, and shallow. Arithmetic is
+not associative (``1 + 2 + 'a'``), so a long sum is one node with many operands.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from dataclasses import fields, is_dataclass
+from typing import Any, Final
+
+from rayft.graph.cypher.parser.base import DEPTH_MAX
+from rayft.graph.cypher.parser.expressions.chronological import chronological_relation
+from rayft.graph.cypher.parser.lexer import (
+    ANY_NAMES,
+    RESERVED,
+)
+from rayft.graph.cypher.parser.patterns import LABEL_BEGIN, PatternParser
+from rayft.graph.cypher.parser.types import read_type
+from rayft.graph.cypher.syntax import (
+    Arithmetic,
+    Binary,
+    Comparison,
+    Expression,
+    FunctionCall,
+    HasLabels,
+    Index,
+    IsNormalized,
+    IsNull,
+    IsTyped,
+    Literal,
+    MatchesLabels,
+    Property,
+    Slice,
+    Unary,
+)
+from rayft.graph.cypher.syntax.label_logic import names_of
+
+__all__ = ["NORMAL_FORMS", "OperatorParser", "balanced", "height"]
+
+_OR, _NOT, _COMPARISON, _PREDICATE, _ADDITIVE = 1, 4, 5, 6, 7
+_LEVELS: Final = {
+    "OR": _OR,
+    "XOR": 2,
+    "AND": 3,
+    **dict.fromkeys(("=", "<>", "!=", "<", "<=", ">", ">="), _COMPARISON),
+    **dict.fromkeys(("IN", "STARTS", "ENDS", "CONTAINS", "=~", "IS", "::"), _PREDICATE),
+    **dict.fromkeys(("+", "-", "||"), _ADDITIVE),
+    **dict.fromkeys(("*", "/", "%"), 8),
+    "^": 9,
+}
+# Normal forms of Unicode (UAX 15); the first is meant where none is named.
+NORMAL_FORMS: Final = ("NFC", "NFD", "NFKC", "NFKD")
+# Up to here a chain of operators is the left-deep tree that one expects to see in a plan.
+_LEFT_DEEP_TERMS: Final = 16
+
+_FIELD_NAMES: dict[type[Any], tuple[str, ...]] = {}  # of the classes of the tree; no others
+
+
+class OperatorParser(PatternParser):
+    """Reads operators. Their operands are read by ``ExpressionParser``."""
+
+    # Levels that operators have added to trees, beside nesting, since the last whole expression.
+    wraps = 0
+    deepest = 0
+    # The colon that parts key and value in a map comprehension.
+    colon = -1
+    # The nesting at which the clause being read stands: clauses may stand inside clauses.
+    floor = 0
+
+    @abstractmethod
+    def operand(self) -> Expression:
+        """Read what stands between two binary operators."""
+
+    def expression(self) -> Expression:
+        """Read a whole expression.
+
+        :raises CypherSyntaxError: there is none, or its tree is higher than ``DEPTH_MAX``.
+        """
+        if self.depth > self.floor:
+            return self.climb(_OR)
+        self.wraps = self.deepest = 0
+        begin = self.starts[self.at]
+        return self._measured(self.climb(_OR), begin)
+
+    def target(self) -> Expression:
+        """Read what SET or REMOVE changes: an operand with its ``.key``."""
+        self.wraps = self.deepest = 0
+        begin = self.starts[self.at]
+        return self._measured(self.operand(), begin)
+
+    def _measured(self, expression: Expression, begin: int) -> Expression:
+        # Only a tree that could be too high is measured.
+        if self.wraps + self.deepest > DEPTH_MAX and height(expression) > DEPTH_MAX:
+            self.too_deep(begin)
+        return expression
+
+    def climb(self, minimum: int) -> Expression:
+        """Read an operand and all operators of level ``minimum`` and tighter that follow it."""
+        depth = self.depth + 1
+        self.depth = depth
+        if depth > self.deepest:
+            if depth > DEPTH_MAX:
+                self.too_deep(self.starts[self.at])
+            self.deepest = depth
+        kinds = self.kinds
+        negated = kinds[self.at] == "NOT" and minimum <= _NOT and not self.names_variable(self.at)
+        left = self._negation() if negated else self.operand()
+        while True:
+            level = _LEVELS.get(kinds[self.at])
+            if level is None or level < minimum:
+                break
+            if level < _NOT:
+                left = self._logical(left, level)
+            elif level == _COMPARISON:
+                left = self._comparison(left)
+            elif level == _PREDICATE:
+                left = self._predicate(left)
+            else:
+                left = self._arithmetic(left, level)
+        self.depth = depth - 1
+        return left
+
+    def _wrapped(self, links: int = 1) -> None:
+        """Count a level that an operator adds; ``links`` is how many its chain has so far."""
+        self.wraps += 1
+        if links > DEPTH_MAX:
+            self.too_deep(self.starts[self.at])
+
+    def _negation(self) -> Expression:
+        places: list[int] = []
+        while self.kinds[self.at] == "NOT" and not self.names_variable(self.at):
+            places.append(self.starts[self.at])
+            self.at += 1
+            self._wrapped(len(places))
+        operand = self.climb(_COMPARISON)
+        for position in reversed(places):
+            operand = Unary("NOT", operand, position=position)
+        return operand
+
+    def _logical(self, left: Expression, level: int) -> Expression:
+        operator = self.kinds[self.at]
+        terms = [left]
+        while self.accept(operator):
+            terms.append(self.climb(level + 1))
+        self.wraps += min(len(terms), _LEFT_DEEP_TERMS + len(terms).bit_length())
+        if len(terms) > _LEFT_DEEP_TERMS:
+            return balanced(operator, terms)
+        for right in terms[1:]:
+            left = Binary(operator, left, right, position=left.position)
+        return left
+
+    def _comparison(self, left: Expression) -> Expression:
+        kinds = self.kinds
+        operands = [left]
+        operators: list[str] = []
+        while _LEVELS.get(kinds[self.at]) == _COMPARISON:
+            operator = kinds[self.at]
+            operators.append("<>" if operator == "!=" else operator)
+            self.at += 1
+            operands.append(self.climb(_PREDICATE))
+        self._wrapped()
+        if len(operators) == 1:
+            return Binary(operators[0], left, operands[1], position=left.position)
+        return Comparison(tuple(operands), tuple(operators), position=left.position)
+
+    def _predicate(self, left: Expression) -> Expression:
+        kinds = self.kinds
+        links = 0
+        while _LEVELS.get(kinds[self.at]) == _PREDICATE:
+            links += 1
+            self._wrapped(links)
+            operator = kinds[self.at]
+            self.at += 1
+            if operator == "IS":
+                left = self._is(left)
+                continue
+            if operator == "::":
+                left = IsTyped(left, read_type(self), False, position=left.position)
+                continue
+            if operator == "STARTS" or operator == "ENDS":
+                self.expect("WITH")
+                operator += "_WITH"
+            left = Binary(operator, left, self.climb(_ADDITIVE), position=left.position)
+        return left
+
+    def _is(self, left: Expression) -> Expression:
+        """Read what follows IS: NULL, a type, a normal form, or a label."""
+        negated = self.accept("NOT")
+        if self.accept("NULL"):
+            return IsNull(left, negated, position=left.position)
+        if self.accept("::") or (
+            self.kinds[self.at + 1] in ANY_NAMES and self.accept_word("TYPED")
+        ):
+            return IsTyped(left, read_type(self), negated, position=left.position)
+        form = self.values[self.at].upper()
+        named = form in NORMAL_FORMS and self.values[self.at + 1].upper() == "NORMALIZED"
+        self.at += named
+        if self.accept_word("NORMALIZED"):
+            form = form if named else NORMAL_FORMS[0]
+            return IsNormalized(left, form, negated, position=left.position)
+        if relation := chronological_relation(self):
+            operands = (left, self.climb(_ADDITIVE), Literal(relation))
+            found: Expression = FunctionCall("@chronological", operands, position=left.position)
+            return Unary("NOT", found, position=left.position) if negated else found
+        if self.kinds[self.at] not in LABEL_BEGIN:
+            self.fail("NULL", "'::' and a type", "NORMALIZED", "a label")
+        if self.kinds[self.at + 1] in LABEL_BEGIN - RESERVED:
+            self.accept_word("LABELED")
+        self.at -= 1  # ``labels`` steps over the word before the first label
+        found = self._labelled(left)
+        return Unary("NOT", found, position=left.position) if negated else found
+
+    def predicate_of(self, left: Expression) -> Expression | None:
+        """Read a comparison or predicate whose left operand is given, if its operator is next."""
+        level = _LEVELS.get(self.kinds[self.at])
+        if level == _COMPARISON:
+            return self._comparison(left)
+        return self._predicate(left) if level == _PREDICATE else None
+
+    def _arithmetic(self, left: Expression, level: int) -> Expression:
+        kinds = self.kinds
+        operands = [left]
+        operators: list[str] = []
+        while _LEVELS.get(kinds[self.at]) == level:
+            operators.append(kinds[self.at])
+            self.at += 1
+            operands.append(self.climb(level + 1))
+        if len(operators) > _LEFT_DEEP_TERMS:
+            self.wraps += 1
+            return Arithmetic(tuple(operands), tuple(operators), position=left.position)
+        self.wraps += len(operators)
+        for operator, right in zip(operators, operands[1:], strict=True):
+            left = Binary(operator, left, right, position=left.position)
+        return left
+
+    def _attached(self, expression: Expression) -> Expression:
+        kinds = self.kinds
+        links = 0
+        while True:
+            kind = kinds[self.at]
+            if kind == ".":
+                self.at += 1
+                key = self.any_name("a property key")
+                expression = Property(expression, key, position=expression.position)
+            elif kind == "[":
+                expression = self._subscript(expression)
+            elif kind == ":" and self.at != self.colon:
+                expression = self._labelled(expression)
+            else:
+                return expression
+            links += 1
+            self._wrapped(links)
+
+    def _labelled(self, subject: Expression) -> Expression:
+        """Read the labels in the predicate ``subject:A|B`` or ``subject IS A|B``."""
+        test = self.labels()
+        names = names_of(test, "&")
+        if names is not None:
+            return HasLabels(subject, names, position=subject.position)
+        return MatchesLabels(subject, test, position=subject.position)
+
+    def _subscript(self, subject: Expression) -> Expression:
+        self.at += 1
+        self.deeper()
+        start: Expression | None = None
+        if self.kinds[self.at] != "..":
+            start = self.climb(_OR)
+            if self.accept("]"):
+                self.depth -= 1
+                return Index(subject, start, position=subject.position)
+        if not self.accept(".."):
+            self.fail("'..'", "']'")
+        stop = None if self.kinds[self.at] == "]" else self.climb(_OR)
+        self.expect("]")
+        self.depth -= 1
+        return Slice(subject, start, stop, position=subject.position)
+
+
+def balanced(operator: str, terms: list[Expression]) -> Expression:
+    """The terms joined by an associative operator, as a tree of the least height."""
+    if len(terms) == 1:
+        return terms[0]
+    middle = (len(terms) + 1) // 2
+    left = balanced(operator, terms[:middle])
+    return Binary(operator, left, balanced(operator, terms[middle:]), position=left.position)
+
+
+def _field_names(kind: type[Any]) -> tuple[str, ...]:
+    names = _FIELD_NAMES.get(kind)
+    if names is None:
+        names = tuple(f.name for f in fields(kind)) if is_dataclass(kind) else ()
+        _FIELD_NAMES[kind] = names
+    return names
+
+
+def height(tree: Any) -> int:
+    """How many expressions stand inside one another in ``tree`` at most; needs no stack itself."""
+    highest = 0
+    pending: list[tuple[Any, int]] = [(tree, 0)]
+    while pending:
+        item, level = pending.pop()
+        if isinstance(item, tuple):
+            pending.extend([(each, level) for each in item])
+            continue
+        if isinstance(item, Expression):
+            level += 1
+            highest = max(highest, level)
+        pending.extend([(getattr(item, name), level) for name in _field_names(type(item))])
+    return highest

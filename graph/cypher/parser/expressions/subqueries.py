@@ -1,0 +1,157 @@
+"""Queries and patterns as values: EXISTS, COUNT, COLLECT and ``shortestPath``."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from rayft.graph.cypher.parser.patterns import SHORTEST_VALUE
+from rayft.graph.cypher.syntax import (
+    CollectSubquery,
+    CountSubquery,
+    ExistsSubquery,
+    Expression,
+    Index,
+    IsNull,
+    Literal,
+    Match,
+    PathPattern,
+    PatternComprehension,
+    PatternCount,
+    PatternPredicate,
+    Property,
+    Query,
+    Return,
+    Variable,
+)
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.parser.expressions.operands import ExpressionParser
+
+__all__ = [
+    "begins_clause",
+    "read_collect_subquery",
+    "read_count_subquery",
+    "read_exists",
+    "read_shortest",
+]
+
+_CLAUSE_BEGIN: Final = frozenset(
+    {"CALL", "CREATE", "DELETE", "DETACH", "FOREACH", "MATCH", "MERGE", "{"}
+    | {"OPTIONAL", "REMOVE", "RETURN", "SET", "UNWIND", "USE", "WHEN", "WITH"}
+)
+# These begin a clause unless they are a name, which one of the symbols would follow.
+_CLAUSE_OR_NAME: Final = frozenset({"FILTER", "FOR", "INSERT", "LET", "SHOW"})
+_BEHIND_NAMES: Final = frozenset({"=", ",", ":", "}"})
+# A query inside an expression takes up to a dozen stack frames before the next expression.
+_SUBQUERY_LEVELS: Final = 4
+
+
+def read_shortest(parser: ExpressionParser) -> Expression:
+    """Read ``shortestPath(...)`` or ``allShortestPaths(...)`` as an expression."""
+    at = parser.at
+    position = parser.starts[at]
+    shortest = "one" if parser.kinds[at] == "SHORTESTPATH" else "all"
+    parser.deeper()
+    path = parser.shortest_path(SHORTEST_VALUE, at, shortest)
+    parser.depth -= 1
+    value = Variable(SHORTEST_VALUE, position=position)
+    paths = PatternComprehension(path, None, value, position=position)
+    if shortest == "all":
+        return paths
+    return Index(paths, Literal(0, position=position), position=position)
+
+
+def read_exists(parser: ExpressionParser) -> Expression:
+    position = parser.starts[parser.at]
+    parser.at += 1
+    if parser.kinds[parser.at] == "{":
+        return _exists_subquery(parser, position)
+    if not parser.accept("("):
+        parser.fail("'('", "'{'")
+    if parser.kinds[parser.at] == "(" and parser.pattern_follows(parser.at):
+        patterns = (parser.path(),)
+        parser.expect(")")
+        return PatternPredicate(patterns, form="exists", position=position)
+    begin = parser.at
+    subject = parser.climb(1)
+    if not isinstance(subject, (Property, Index)):
+        parser.error("exists(...) takes a property or a pattern with a relationship", at=begin)
+    parser.expect(")")
+    return IsNull(subject, True, position=position)
+
+
+def _exists_subquery(parser: ExpressionParser, position: int) -> Expression:
+    patterns, where, query = _subquery(parser)
+    if query is not None:
+        return ExistsSubquery(query, position=position)
+    return PatternPredicate(patterns, where, "subquery", position=position)
+
+
+def read_count_subquery(parser: ExpressionParser) -> Expression:
+    position = parser.starts[parser.at]
+    parser.at += 1
+    patterns, where, query = _subquery(parser)
+    if query is not None:
+        return CountSubquery(query, position=position)
+    return PatternCount(patterns, where, position=position)
+
+
+def read_collect_subquery(parser: ExpressionParser) -> Expression:
+    position = parser.starts[parser.at]
+    parser.at += 2
+    parser.deeper(_SUBQUERY_LEVELS)
+    query = parser.query()
+    if not parser.accept("}"):
+        parser.fail("'}'")
+    parser.depth -= _SUBQUERY_LEVELS
+    return CollectSubquery(query, position=position)
+
+
+def begins_clause(parser: ExpressionParser, at: int) -> bool:
+    kind = parser.kinds[at]
+    if kind in _CLAUSE_OR_NAME:
+        return parser.kinds[at + 1] not in _BEHIND_NAMES
+    return kind in _CLAUSE_BEGIN
+
+
+def _subquery(
+    parser: ExpressionParser,
+) -> tuple[tuple[PathPattern, ...], Expression | None, Query | None]:
+    """Read a subquery expression's body: ``{ patterns WHERE ... }`` or ``{ query }``."""
+    parser.expect("{")
+    parser.deeper(_SUBQUERY_LEVELS)
+    patterns: tuple[PathPattern, ...] = ()
+    where: Expression | None = None
+    query: Query | None = None
+    if begins_clause(parser, parser.at):
+        query = parser.query()
+        match = _lone_match(query)
+        if match is not None:
+            patterns, where, query = match.patterns, match.where, None
+    else:
+        patterns = parser.matched()
+        where = parser.climb(1) if parser.accept("WHERE") else None
+    if not parser.accept("}"):
+        parser.fail("'}'") if where else parser.fail("','", "WHERE", "'}'")
+    parser.depth -= _SUBQUERY_LEVELS
+    return patterns, where, query
+
+
+def _lone_match(query: Query) -> Match | None:
+    """The MATCH that ``query`` amounts to, where only the number of its rows matters."""
+    if len(query.parts) != 1:
+        return None
+    clauses = query.parts[0].clauses
+    match = clauses[0]
+    if not isinstance(match, Match) or match.optional or len(clauses) > 2:
+        return None
+    if len(clauses) == 2:
+        last = clauses[1]
+        if not isinstance(last, Return):
+            return None
+        shape = last.projection
+        if shape.distinct or shape.skip is not None or shape.limit is not None or shape.order_by:
+            return None
+        if shape.star or not all(isinstance(item.expression, Literal) for item in shape.items):
+            return None
+    return match
