@@ -1,7 +1,7 @@
 """Breadth first search from one node to all others, and for all shortest paths between two.
 
-``Tree`` keeps for each node one relationship over which it was first reached, ``Levels`` keeps all
-of them: paths are read off backwards. For a single path between two nodes see ``between``.
+``Search`` finds the nodes. ``Tree`` also keeps one relationship over which each was first reached,
+``Levels`` all: paths are read off backwards. For a single path between two nodes see ``between``.
 
 A shortest path repeats no node, so relationship uniqueness needs no check.
 """
@@ -14,6 +14,7 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.cypher.operators.expand import Found
 from rayft.graph.cypher.operators.paths.steps import Walker
 from rayft.graph.cypher.operators.paths.walks import Walks, path_vector
 from rayft.graph.cypher.plan import WALKED
@@ -22,53 +23,64 @@ from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.base.distinct import common, distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["Levels", "Tree", "all_between"]
+__all__ = ["Levels", "Search", "Tree", "all_between"]
 
 _WALKS_MAX = 8192
 
 
-def _nodes(walker: Walker) -> int:
-    return int(walker.execution.context.root.next_node_id)
+class Search:
+    """The nodes that can be reached from an origin, a level at a time."""
 
-
-class Tree:
-    """One shortest path to each node."""
-
-    __slots__ = ("_over", "_parents", "_seen", "depth", "origin", "walker")
+    __slots__ = ("_seen", "depth", "frontier", "walker")
 
     def __init__(self, walker: Walker, origin: int) -> None:
-        count = _nodes(walker)
         self.walker = walker
-        self.origin = origin
         self.depth = 0
-        self._seen: BoolArray = np.zeros(count, dtype=np.bool_)
+        self.frontier: IntArray = np.array([origin], dtype=np.int64)
+        self._seen: BoolArray = np.zeros(walker.execution.context.root.next_node_id, np.bool_)
         self._seen[origin] = True
-        # Written before they are read, so that only what is reached costs memory.
-        self._parents: IntArray = np.zeros(count, dtype=np.int64)
-        self._over: IntArray = np.zeros(count, dtype=np.int64)
 
-    def grow(self, maximum: int | None) -> Iterator[IntArray]:
-        """The nodes of one level after the other, ascending; ``depth`` says which."""
-        frontier: IntArray = np.array([self.origin], dtype=np.int64)
+    def grow(self, maximum: int | None = None) -> bool:
+        """Take a step, unless ``depth`` is ``maximum``; whether there is a new ``frontier``."""
+        if maximum is not None and self.depth >= maximum:
+            return False
+        fresh: list[IntArray] = []
+        for nodes in self._reached():
+            fresh.append(distinct(nodes))
+            self._seen[fresh[-1]] = True
+        self.frontier = fresh[0] if len(fresh) == 1 else distinct(np.concatenate(fresh))
+        self.depth += 1
+        return bool(len(self.frontier))
+
+    def _steps(self, more: Any = None) -> Iterator[Found]:
+        """The steps from the frontier to nodes that are not seen: parents, relationships, nodes."""
+        for positions, relationships, neighbours in self.walker.expand(self.frontier, more):
+            new = np.flatnonzero(~self._seen[neighbours])
+            yield self.frontier[positions[new]], relationships[new], neighbours[new]
+
+    def _reached(self) -> Iterator[IntArray]:
+        """The nodes of the next level in pieces. Those of a piece count as seen for the next."""
+        return (nodes for _, _, nodes in self._steps())
+
+
+class Tree(Search):
+    """One shortest path to each node."""
+
+    __slots__ = ("_over", "_parents", "origin")
+
+    def __init__(self, walker: Walker, origin: int) -> None:
+        super().__init__(walker, origin)
+        self.origin = origin
+        # Written before they are read, so that only what is reached costs memory.
+        self._parents: IntArray = np.zeros(len(self._seen), dtype=np.int64)
+        self._over: IntArray = np.zeros(len(self._seen), dtype=np.int64)
+
+    def _reached(self) -> Iterator[IntArray]:
         more = self._more if self.walker.steps.greedy else None
-        while maximum is None or self.depth < maximum:
-            fresh: list[IntArray] = []
-            before = frontier
-            given = None if more is None else lambda *found, nodes=before: more(nodes, *found)
-            for positions, relationships, neighbours in self.walker.expand(frontier, given):
-                new = np.flatnonzero(~self._seen[neighbours])
-                nodes = neighbours[new]
-                # Of several ways to a node the last one written stays, in both arrays alike.
-                self._parents[nodes] = frontier[positions[new]]
-                self._over[nodes] = relationships[new]
-                nodes = distinct(nodes)
-                self._seen[nodes] = True
-                fresh.append(nodes)
-            frontier = fresh[0] if len(fresh) == 1 else distinct(np.concatenate(fresh))
-            if not len(frontier):
-                return
-            self.depth += 1
-            yield frontier
+        for parents, relationships, nodes in self._steps(more):
+            # Of several ways to a node the last one written stays, in both arrays alike.
+            self._parents[nodes], self._over[nodes] = parents, relationships
+            yield nodes
 
     def back(self, nodes: IntArray) -> Walks:
         """The ways from nodes of the present depth back to the origin."""
@@ -80,9 +92,9 @@ class Tree:
         return Walks(walks, np.stack(over, axis=1) if over else np.zeros((len(nodes), 0), np.int64))
 
     def _more(
-        self, frontier: IntArray, positions: IntArray, relationships: IntArray, nodes: IntArray
+        self, positions: IntArray, relationships: IntArray, nodes: IntArray
     ) -> dict[str, Vector]:
-        walks = self.back(frontier).turned().longer(positions, relationships, nodes)
+        walks = self.back(self.frontier).turned().longer(positions, relationships, nodes)
         return {WALKED: path_vector(walks.nodes, walks.relationships)}
 
 
@@ -99,36 +111,22 @@ class _Level:
         return self.nodes.nbytes * 3
 
 
-class Levels:
+class Levels(Search):
     """All shortest paths to each node."""
 
-    __slots__ = ("_found", "_seen", "frontier", "walker")
+    __slots__ = ("_found",)
 
     def __init__(self, walker: Walker, origin: int) -> None:
-        self.walker = walker
-        self._seen: BoolArray = np.zeros(_nodes(walker), dtype=np.bool_)
-        self._seen[origin] = True
-        self.frontier: IntArray = np.array([origin], dtype=np.int64)
+        super().__init__(walker, origin)
         self._found: list[_Level] = []
 
-    @property
-    def depth(self) -> int:
-        return len(self._found)
-
-    def grow(self) -> bool:
-        """Take a step; whether it reached new nodes, which are ``frontier`` then."""
-        parts: list[tuple[IntArray, IntArray, IntArray]] = []
-        for positions, relationships, neighbours in self.walker.expand(self.frontier):
-            new = np.flatnonzero(~self._seen[neighbours])
-            parts.append((neighbours[new], self.frontier[positions[new]], relationships[new]))
-        nodes, parents, relationships = (np.concatenate(part) for part in zip(*parts, strict=True))
+    def _reached(self) -> Iterator[IntArray]:
+        parents, relationships, nodes = map(np.concatenate, zip(*self._steps(), strict=True))
         order = np.argsort(nodes, kind="stable")
         level = _Level(nodes[order], parents[order], relationships[order])
         self.walker.execution.budget.charge(level.nbytes)
         self._found.append(level)
-        self.frontier = distinct(level.nodes)
-        self._seen[self.frontier] = True
-        return bool(len(self.frontier))
+        yield level.nodes
 
     def back(self, walks: Walks) -> Iterator[Walks]:
         """The walks, whose last nodes are of the last level, led on to the origin."""

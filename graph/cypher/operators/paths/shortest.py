@@ -299,16 +299,15 @@ class ShortestPathOperator(Operator):
         steps = self.steps
         if self.every:
             levels = Levels(walker, origin)
-            while (steps.maximum is None or levels.depth < steps.maximum) and levels.grow():
+            while levels.grow(steps.maximum):
                 if levels.depth >= steps.minimum:
                     for walks in levels.back(Walks.of_length_zero(levels.frontier)):
                         yield walks.turned()
             levels.close()
             return
         tree = Tree(walker, origin)
-        for nodes in tree.grow(steps.maximum):
-            if target is not None:
-                nodes = nodes[nodes == target]
+        while tree.grow(steps.maximum):
+            nodes = tree.frontier if target is None else tree.frontier[tree.frontier == target]
             if tree.depth >= steps.minimum and len(nodes):
                 yield self._ways(tree, nodes)
             if target is not None and len(nodes):

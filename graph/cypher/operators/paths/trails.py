@@ -19,6 +19,7 @@ from dataclasses import replace
 
 import numpy as np
 
+from rayft.graph.cypher.operators.paths.breadth import Search
 from rayft.graph.cypher.operators.paths.steps import Walker
 from rayft.graph.cypher.operators.paths.walks import Walks
 from rayft.graph.cypher.plan import FROM, STEP
@@ -88,16 +89,9 @@ def _distances(walker: Walker, target: int) -> IntArray:
     size = int(walker.execution.context.root.next_node_id)
     distances: IntArray = np.full(size, _FAR, dtype=np.int64)
     distances[target] = 0
-    frontier: IntArray = np.array([target], dtype=np.int64)
-    depth = 0
-    while len(frontier):
-        depth += 1
-        fresh = [
-            distinct(neighbours[distances[neighbours] == _FAR])
-            for _, _, neighbours in walker.expand(frontier)
-        ]
-        frontier = fresh[0] if len(fresh) == 1 else distinct(np.concatenate(fresh))
-        distances[frontier] = depth
+    search = Search(walker, target)
+    while search.grow():
+        distances[search.frontier] = search.depth
     return distances
 
 
