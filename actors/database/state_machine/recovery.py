@@ -194,7 +194,7 @@ class Recovery:
             if database.record.capture != OFF:
                 with suppress(DamageError):  # it cannot be copied either
                     head = database.head
-                    head.changes = head.changes.branched(int(plan.cluster_id[:8], 16))
+                    head.changes = head.changes.with_timeline(int(plan.cluster_id[:8], 16))
                     database.set_view_to_head()
                     database.set_changed()
         for part in ("", *_PARTS):

@@ -29,7 +29,7 @@ __all__ = [
 DISABLED: Final = "Neo.DatabaseError.ChangeDataCapture.Disabled"
 INVALID: Final = "Neo.ClientError.ChangeDataCapture.InvalidIdentifier"
 
-# A change identifier: version, UUID of the database, transaction, place in it, branch.
+# A change identifier: version, UUID of the database, transaction, place in it, timeline.
 _IDENTIFIER: Final = struct.Struct(">B16sQII")
 _VERSION: Final = 1
 _AFTER_ALL: Final = 2**32 - 1  # the place behind all changes of a transaction
@@ -41,14 +41,14 @@ Row = tuple[Any, ...]
 def identifier(root: GraphReads, number: int, place: int = _AFTER_ALL) -> str:
     """The identifier of a change, or of a transaction's end, after which reading resumes."""
     database = UUID(root.database).bytes
-    packed = _IDENTIFIER.pack(_VERSION, database, number, place, root.changes.branch())
+    packed = _IDENTIFIER.pack(_VERSION, database, number, place, root.changes.timeline())
     return urlsafe_b64encode(packed).decode()
 
 
 def _position(root: GraphReads, text: str) -> tuple[int, int]:
     """Decode an identifier to a transaction and a place in it. Raises ``GraphError``."""
     try:
-        version, database, number, place, branch = _IDENTIFIER.unpack(urlsafe_b64decode(text))
+        version, database, number, place, timeline = _IDENTIFIER.unpack(urlsafe_b64decode(text))
     except (ValueError, struct.error):
         raise _invalid(text, "it is none that db.cdc procedures give") from None
     changes = root.changes
@@ -60,7 +60,7 @@ def _position(root: GraphReads, text: str) -> tuple[int, int]:
             "it is too old: the changes behind it are no longer kept, or capturing them was "
             "interrupted. Read the graph anew, and go on from db.cdc.current()",
         )
-    if not changes.has(number, branch):
+    if not changes.has(number, timeline):
         raise _invalid(text, "this database does not have the transaction that it names")
     return number, place
 

@@ -9,8 +9,9 @@ A log is never changed in place: ``appended`` gives another one that shares near
 newest transactions are kept as they are, the older ones compressed in segments. When there are too
 many bytes, the oldest segment is dropped, on every server with the same transaction.
 
-A position is a number and the name of a *branch*. A branch begins where a copy of the database goes
-on by itself: a position that another copy has given out later is not taken for one of this log.
+A position is a number and the name of a *timeline*. A timeline begins where a copy of the database
+goes on by itself: a position that another copy has given out later is not taken for one of this
+log.
 """
 
 from __future__ import annotations
@@ -48,7 +49,7 @@ OFF, DIFF, FULL = MODES = ("OFF", "DIFF", "FULL")
 # So many transactions or bytes make a segment.
 _SEGMENT_COUNT = 64
 _SEGMENT_BYTES = 1024 * 1024
-_BRANCHES_MAX = 32
+_TIMELINES_MAX = 32
 _LENGTH = struct.Struct("<I")
 
 
@@ -110,24 +111,24 @@ class Segment:
 class LogSettings:
     """New settings for the change log, as an entry of the Raft log carries them.
 
-    ``following`` is the address of the database that this one is to follow. ``branch`` is a random
-    number below 2**32, which names a new branch if one begins.
+    ``following`` is the address of the database that this one is to follow. ``timeline`` is a
+    random number below 2**32, which names a new timeline if one begins.
     """
 
     mode: str
     following: str
-    branch: int
+    timeline: int
 
     def encode(self) -> bytes:
-        return encode_value([self.mode, self.following, self.branch])
+        return encode_value([self.mode, self.following, self.timeline])
 
     @staticmethod
     def decode(data: bytes) -> LogSettings:
         """Decode the settings of a change log. Raises ``CorruptionError``."""
-        mode, following, branch = decode_value(data)
-        if mode not in MODES or type(following) is not str or type(branch) is not int:
+        mode, following, timeline = decode_value(data)
+        if mode not in MODES or type(following) is not str or type(timeline) is not int:
             raise CorruptionError("the settings of the change log are damaged")
-        return LogSettings(mode, following, branch)
+        return LogSettings(mode, following, timeline)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +138,7 @@ class ChangeLog:
     mode: str = OFF
     following: str = ""
     next: int = 1
-    branches: tuple[tuple[int, int], ...] = ()  # (first number, name), ascending
+    timelines: tuple[tuple[int, int], ...] = ()  # (first number, name), ascending
     segments: tuple[Segment, ...] = ()
     newest: tuple[bytes, ...] = ()
 
@@ -185,18 +186,18 @@ class ChangeLog:
         if (self.mode == OFF and settings.mode != OFF) or (
             self.following and not settings.following
         ):
-            changed = changed.branched(settings.branch)
+            changed = changed.with_timeline(settings.timeline)
         return changed
 
     def interrupted(self) -> ChangeLog:
         """Return the log after uncaptured changes, which invalidate all earlier positions."""
         return replace(self, next=self.next + 1, segments=(), newest=())
 
-    def branched(self, name: int) -> ChangeLog:
-        """Return the log with a new branch, for a copy of the database that diverges."""
+    def with_timeline(self, name: int) -> ChangeLog:
+        """Return the log with a new timeline, for a copy of the database that diverges."""
         if self.mode == OFF:
             return self  # no position is valid
-        return replace(self, branches=(*self.branches, (self.next, name))[-_BRANCHES_MAX:])
+        return replace(self, timelines=(*self.timelines, (self.next, name))[-_TIMELINES_MAX:])
 
     def restored(self, copy: ChangeLog) -> ChangeLog:
         """Return the log after a restore from a backup whose change log was ``copy``.
@@ -222,20 +223,20 @@ class ChangeLog:
             if number > after:
                 yield number, data
 
-    def branch(self) -> int:
-        """The name of the newest branch."""
-        return self.branches[-1][1] if self.branches else 0
+    def timeline(self) -> int:
+        """The name of the newest timeline."""
+        return self.timelines[-1][1] if self.timelines else 0
 
-    def has(self, number: int, branch: int) -> bool:
-        """Whether the position (``number``, ``branch``) was given out by this
+    def has(self, number: int, timeline: int) -> bool:
+        """Whether the position (``number``, ``timeline``) was given out by this
         log or its ancestor.
         """
-        names = [name for _, name in self.branches]
-        if branch not in names:
+        names = [name for _, name in self.timelines]
+        if timeline not in names:
             return False
-        place = names.index(branch)
-        ends = self.branches[place + 1][0] if place + 1 < len(names) else self.next
-        return self.branches[place][0] - 1 <= number < ends
+        place = names.index(timeline)
+        ends = self.timelines[place + 1][0] if place + 1 < len(names) else self.next
+        return self.timelines[place][0] - 1 <= number < ends
 
 
 # In a snapshot: first where the log stands, then its segments, then its newest transactions.
@@ -245,8 +246,8 @@ _SEGMENT = struct.Struct("<QIQ")
 
 def log_parts(log: ChangeLog) -> Iterator[bytes]:
     """Encode a change log for a snapshot, as one byte string for each segment."""
-    branches = [number for branch in log.branches for number in branch]
-    yield encode_value([log.mode, log.following, log.next, branches])
+    timelines = [number for timeline in log.timelines for number in timeline]
+    yield encode_value([log.mode, log.following, log.next, timelines])
     for segment in log.segments:
         yield _SEGMENT.pack(segment.first, segment.count, segment.size) + segment.packed
     if log.newest:
@@ -260,8 +261,8 @@ def with_part(log: ChangeLog, part: bytes) -> ChangeLog:
     Raises ``CorruptionError``, ``ValueError`` or ``struct.error``.
     """
     if log == ChangeLog():
-        mode, following, number, branches = decode_value(part)
-        pairs = tuple(zip(branches[::2], branches[1::2], strict=True))
+        mode, following, number, timelines = decode_value(part)
+        pairs = tuple(zip(timelines[::2], timelines[1::2], strict=True))
         return ChangeLog(mode, following, number, pairs)
     first, count, size = _SEGMENT.unpack_from(part)
     packed = part[_SEGMENT.size :]

@@ -108,7 +108,7 @@ class ChangeStream:
         settings = LogSettings(
             str(wanted.get("mode", log.mode)),
             str(wanted.get("source", log.following)),
-            int(wanted["branch"]),
+            int(wanted["branch"]),  # a timeline, under the key that the last release sends
         )
         if settings.following and settings.following != log.following:
             database.check_without_branches("follow another database")
