@@ -88,7 +88,7 @@ def run_batch(
     Raises:
         CorruptionError: a request has failed and could not be undone. ``root`` must be dropped.
     """
-    run = _Run(engine, allocator, now, limits, random, root)
+    run = _BatchRun(engine, allocator, now, limits, random, root)
     run.limits_of = limits_of
     run.results = [None] * len(requests)
     if limits.restrictions is not None:
@@ -121,7 +121,7 @@ def _groups(requests: Sequence[Request], restricted: Container[int]) -> Iterator
         yield group
 
 
-class _Run:
+class _BatchRun:
     """The state of one call of ``run_batch``."""
 
     def __init__(

@@ -71,7 +71,7 @@ class _Batch:
 
 
 @dataclass(slots=True)
-class _Run:
+class _ExpiryRun:
     """How far this leader has come with what expires in one database before ``moment``."""
 
     moment: int  # in seconds since 1970
@@ -125,7 +125,7 @@ class Expiry:
         self._own_writes = own_writes
         self._long_writes = long_writes
         self._clock = executor.runtime.clock
-        self._waiting: dict[Database, _Run] = {}  # in the order of their turns
+        self._waiting: dict[Database, _ExpiryRun] = {}  # in the order of their turns
         self._writing: dict[Database, tuple[float, Then]] = {}  # with the time of the start
         self._ended: dict[Database, _Ended] = {}
         self._nodes_deleted = self._relationships_deleted = self._failures = 0
@@ -152,7 +152,7 @@ class Expiry:
                 moment = ttl.last_run(*record.ttl_runs, time_of_day)
                 last = self._ended[database] = ended.get(database) or _Ended()
                 if last.is_due(database, moment, now) and database not in self._writing:
-                    self._waiting.setdefault(database, _Run(moment, ENTITIES_MAX))
+                    self._waiting.setdefault(database, _ExpiryRun(moment, ENTITIES_MAX))
         self._go_on()
 
     def turn(self) -> None:
@@ -175,7 +175,7 @@ class Expiry:
                 self._count_failure(run, error)
                 self._end(database, run)
 
-    def _take_turn(self, database: Database, run: _Run) -> None:
+    def _take_turn(self, database: Database, run: _ExpiryRun) -> None:
         batch = run.next_batch(database.head) if run.failures < FAILURES_MAX else None
         if batch is None:
             self._end(database, run)
@@ -192,7 +192,7 @@ class Expiry:
             is_locked = database.locks.block_autocommit(KeySet(conflict_keys(deletion)))
         return is_locked or bool(self._long_writes.of(database))
 
-    def _start(self, database: Database, run: _Run, batch: _Batch) -> None:
+    def _start(self, database: Database, run: _ExpiryRun, batch: _Batch) -> None:
         query = _DELETE_ATTACHED if batch.is_hub else _DELETE[batch.entity]
         request = Begin(statement=Statement(query), metadata=_METADATA)
         parameters = {"ids": batch.ids, "ms": run.moment * 1_000, "limit": ATTACHED_MAX}
@@ -201,7 +201,11 @@ class Expiry:
         self._own_writes.start(database, request, parameters, then)
 
     def _written(
-        self, database: Database, run: _Run, batch: _Batch, outcome: Result | GraphError | None
+        self,
+        database: Database,
+        run: _ExpiryRun,
+        batch: _Batch,
+        outcome: Result | GraphError | None,
     ) -> None:
         del self._writing[database]
         if outcome is None:  # the next sweep begins anew, if this server still leads
@@ -219,11 +223,11 @@ class Expiry:
         self._waiting[database] = run
         self._go_on()
 
-    def _count_failure(self, run: _Run, error: GraphError) -> None:
+    def _count_failure(self, run: _ExpiryRun, error: GraphError) -> None:
         self._failures += 1
         run.failures, run.error = run.failures + 1, error.message
 
-    def _end(self, database: Database, run: _Run) -> None:
+    def _end(self, database: Database, run: _ExpiryRun) -> None:
         if run.error:
             log.warning("expired data was not deleted", database=database.name, error=run.error)
             ended = _Ended(run.moment, self._clock() + RETRY_SECONDS)

@@ -20,9 +20,9 @@ import numpy as np
 from rayft.graph.storage.adjacency.runs import (
     SEARCHED_TYPES_MAX,
     TYPE_BITS,
+    AdjacencyRun,
     Array,
     Entries,
-    Run,
     Selection,
     concatenated,
     of_types,
@@ -92,7 +92,7 @@ class Group:
         "size",
     )
 
-    def __init__(self, epoch: Epoch | None, runs: tuple[Run, ...] = ()) -> None:
+    def __init__(self, epoch: Epoch | None, runs: tuple[AdjacencyRun, ...] = ()) -> None:
         self.epoch = epoch
         self.runs = runs
         self.latest: dict[int, tuple[Entry, ...]] = {}  # by node
@@ -167,7 +167,7 @@ class Group:
         tail = np.concatenate(added, axis=1)
         size = tail.shape[1]
         if size <= _TAIL_MAX:
-            self._set_runs((*runs, Run(size, tail)), 0)
+            self._set_runs((*runs, AdjacencyRun(size, tail)), 0)
             return
         parts = [ordered((tail[0], tail[1], tail[2]), merges=False)]
         while runs and size * _MERGE_RATIO >= runs[-1].size:
@@ -175,10 +175,10 @@ class Group:
             parts.append(runs.pop().arrays().entries)
         entries = self._live(_merged(parts), table)
         if len(entries[0]):
-            runs.append(Run.of(entries))
+            runs.append(AdjacencyRun.of(entries))
         self._set_runs(tuple(runs), size - len(entries[0]))
 
-    def _set_runs(self, runs: tuple[Run, ...], removed: int) -> None:
+    def _set_runs(self, runs: tuple[AdjacencyRun, ...], removed: int) -> None:
         """Take runs that have all of the group's entries, except ``removed`` dead ones."""
         self.runs, self.latest, self.latest_count = runs, {}, 0
         self._newest = self._joined = None
@@ -195,7 +195,7 @@ class Group:
         if self.dead == self.size:
             self._set_runs((), self.dead)
         elif 2 * self.dead > self.size + _DEAD_SPARE:
-            self._set_runs((Run.of(self.entries(None, table)),), self.dead)
+            self._set_runs((AdjacencyRun.of(self.entries(None, table)),), self.dead)
 
     # reads
 
@@ -247,7 +247,7 @@ class Group:
         return found
 
 
-def _parts_of(run: Run, local: int, types: Selection) -> list[Entries]:
+def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
     offsets, keys, _, _, _ = run.views or run.read()
     low, high = offsets[local], offsets[local + 1]
     if low == high:

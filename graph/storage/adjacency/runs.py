@@ -24,10 +24,10 @@ __all__ = [
     "SEARCHED_TYPES_MAX",
     "TYPE_BITS",
     "TYPE_MASK",
+    "AdjacencyRun",
     "Array",
     "Edges",
     "Entries",
-    "Run",
     "RunArrays",
     "Selection",
     "concatenated",
@@ -132,7 +132,7 @@ class RunArrays(NamedTuple):
         return sum([array.nbytes for array in self[:4]])
 
 
-class Run:
+class AdjacencyRun:
     """``size`` entries, whose arrays are made or read by the first call of ``arrays``.
 
     ``views`` has the same as ``arrays`` for readers of one node; while it is None they call
@@ -158,12 +158,12 @@ class Run:
         self.views: Views | None = None
         self.block: Block | None = None
         self.extent: Extent | None = None
-        self.merged_into: tuple[tuple[Run, ...], Block] | None = None
+        self.merged_into: tuple[tuple[AdjacencyRun, ...], Block] | None = None
 
     @staticmethod
-    def of(entries: Entries) -> Run:
+    def of(entries: Entries) -> AdjacencyRun:
         """A run of entries that are ordered, of which there is at least one."""
-        run = Run(len(entries[0]))
+        run = AdjacencyRun(len(entries[0]))
         run._arrays = RunArrays.of(entries)
         return run
 

@@ -2,7 +2,7 @@
 
 An *entry* is a key (``sort_keys.py``) followed by the id of the node or relationship that has it.
 So all entries differ, none is the beginning of another, and equal keys are in the order of their
-ids. A ``Run`` holds entries in one array of fixed width, padded with zeros, and their ids in a
+ids. A run holds entries in one array of fixed width, padded with zeros, and their ids in a
 second. Both are plain buffers that are never written to. Only entries of like length share a run
 (``width_class``), so one long string does not widen a million short ones.
 
@@ -31,8 +31,8 @@ from rayft.graph.values.vector import BoolArray, IntArray
 __all__ = [
     "ID_BYTES",
     "ByteArray",
+    "IndexRun",
     "Liveness",
-    "Run",
     "by_width_class",
     "entries_of",
     "entry_of",
@@ -204,7 +204,7 @@ class Liveness:
         return Liveness(pages, bytes(occupied), self.count - len(positions))
 
 
-class Run:
+class IndexRun:
     """A sorted, immutable, non-empty array of index entries of one width class.
 
     Methods that take a ``Liveness`` leave out what it marks as dead; None stands for all live.
@@ -367,11 +367,11 @@ class Run:
                 if (key := entries.item(row)[:-ID_BYTES]) != last:
                     yield (last := key)
 
-    def merged(self, live: Liveness | None, other: Run) -> Run:
+    def merged(self, live: Liveness | None, other: IndexRun) -> IndexRun:
         """Merge this run's live entries and all of ``other`` into a new run."""
         entries, owners = self.between(0, self.size, live)
         if other.first > self.last:
-            return Run(
+            return IndexRun(
                 np.concatenate((entries, other.entries)), np.concatenate((owners, other.owners))
             )
         size = len(entries) + other.size
@@ -382,7 +382,7 @@ class Run:
         all_entries[own], all_entries[places] = entries, other.entries
         all_owners = np.empty(size, dtype=np.int64)
         all_owners[own], all_owners[places] = owners, other.owners
-        return Run(all_entries, all_owners)
+        return IndexRun(all_entries, all_owners)
 
 
 def _find_aligned(block: bytes, begin: bytes, width: int) -> int:
@@ -426,7 +426,7 @@ def rough_order(items: ByteArray) -> IntArray:
     return np.arange(len(items)) if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
 
 
-def sorted_runs(keys: Sequence[bytes], owners: IntArray) -> Iterator[Run]:
+def sorted_runs(keys: Sequence[bytes], owners: IntArray) -> Iterator[IndexRun]:
     """A run for each width class among the entries of some keys, which may be in any order."""
     for _, rows, array in by_width_class(keys, ID_BYTES):
         ids = owners[rows]
@@ -435,7 +435,7 @@ def sorted_runs(keys: Sequence[bytes], owners: IntArray) -> Iterator[Run]:
             order = rough_order(array)
             order = order[np.argsort(array[order], kind="stable")]  # fast on sorted stretches
             array, ids = array[order], ids[order]
-        yield Run(array, ids)
+        yield IndexRun(array, ids)
 
 
 def _append(keys: ByteArray, suffixes: npt.NDArray[np.uint8]) -> None:

@@ -24,8 +24,8 @@ import numpy as np
 from rayft.graph.storage.index.runs import (
     ID_BYTES,
     ByteArray,
+    IndexRun,
     Liveness,
-    Run,
     by_width_class,
     entries_of,
     entry_of,
@@ -50,7 +50,7 @@ _SAMPLE_ENTRIES = 64
 
 _key_of = itemgetter(slice(-ID_BYTES))
 
-Part = tuple[Run, Liveness | None]
+Part = tuple[IndexRun, Liveness | None]
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
@@ -251,11 +251,11 @@ class SortedEntries:
 
     def repeated_keys(self) -> Iterator[bytes]:
         """Yield each key that several entries of the index have."""
-        whole: dict[int, Run] = {}
+        whole: dict[int, IndexRun] = {}
         for run, live in [*[(run, None) for run in _runs_of(self.recent)], *self.parts[::-1]]:
             smaller = whole.get(run.width_class)
             whole[run.width_class] = (
-                Run(*run.between(0, run.size, live))
+                IndexRun(*run.between(0, run.size, live))
                 if smaller is None
                 else run.merged(live, smaller)
             )
@@ -287,7 +287,7 @@ class _Cursor:
     __slots__ = ("descending", "live", "run", "start", "stop")
 
     def __init__(
-        self, run: Run, live: Liveness | None, low: bytes, high: bytes, descending: bool
+        self, run: IndexRun, live: Liveness | None, low: bytes, high: bytes, descending: bool
     ) -> None:
         self.run = run
         self.live = live
@@ -332,16 +332,16 @@ def _live_count(part: Part) -> int:
     return run.size if live is None else live.count
 
 
-def _runs_of(entries: list[bytes]) -> Iterable[Run]:
+def _runs_of(entries: list[bytes]) -> Iterable[IndexRun]:
     """A run for each width class among entries that ascend."""
     if not entries:
         return ()
     ids = np.frombuffer(b"".join([entry[-ID_BYTES:] for entry in entries]), dtype=">i8")
     owners = ids.astype(np.int64) >> 1
-    return [Run(array, owners[rows]) for _, rows, array in by_width_class(entries)]
+    return [IndexRun(array, owners[rows]) for _, rows, array in by_width_class(entries)]
 
 
-def _with_runs(parts: Iterable[Part], runs: Iterable[Run]) -> tuple[Part, ...]:
+def _with_runs(parts: Iterable[Part], runs: Iterable[IndexRun]) -> tuple[Part, ...]:
     """Add runs to an index's parts, merging each with the runs that are not much larger."""
     kept = list(parts)
     for new in runs:
@@ -360,5 +360,7 @@ def _with_runs(parts: Iterable[Part], runs: Iterable[Run]) -> tuple[Part, ...]:
 def _compacted(parts: Sequence[Part]) -> tuple[Part, ...]:
     """Rewrite those of an index's runs in which more than half of the entries are dead."""
     sparse = [part for part in parts if 2 * _live_count(part) < part[0].size]
-    runs = [Run(*run.between(0, run.size, live)) for run, live in sparse if live and live.count]
+    runs = [
+        IndexRun(*run.between(0, run.size, live)) for run, live in sparse if live and live.count
+    ]
     return _with_runs([part for part in parts if part not in sparse], runs)

@@ -22,7 +22,7 @@ __all__ = ["Texts"]
 _RUN_CHARS = 1 << 18
 
 
-class _Run:
+class _TextRun:
     """Strings of a text index joined into one, with a separator around each."""
 
     __slots__ = ("keys", "places", "text")
@@ -49,7 +49,7 @@ class Texts:
     __slots__ = ("_runs",)
 
     def __init__(self) -> None:
-        self._runs: tuple[_Run, ...] = ()
+        self._runs: tuple[_TextRun, ...] = ()
 
     def add(self, keys: list[Any]) -> None:
         """Add strings that the index does not have yet."""
@@ -57,7 +57,7 @@ class Texts:
         if runs and len(runs[-1].text) < _RUN_CHARS:
             keys = runs[-1].keys + keys
             runs = runs[:-1]
-        self._runs = (*runs, *[_Run(part) for part in _parts(keys)])
+        self._runs = (*runs, *[_TextRun(part) for part in _parts(keys)])
 
     def search(self, operator: str, text: str) -> Iterator[str]:
         """Yield a superset of the strings for which ``key operator text`` holds.

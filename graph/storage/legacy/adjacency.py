@@ -25,8 +25,8 @@ from rayft.graph.storage.adjacency.groups import Group
 from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
     TYPE_MASK,
+    AdjacencyRun,
     Entries,
-    Run,
     RunArrays,
     concatenated,
     offsets_of,
@@ -97,7 +97,7 @@ class _Piece(NamedTuple):
         return local << TYPE_BITS | number, relationships, neighbours
 
 
-class _ConvertedRun(Run):
+class _ConvertedRun(AdjacencyRun):
     """A run that is made from pieces when it is read, and again after the cache has dropped it."""
 
     __slots__ = ("_pieces",)

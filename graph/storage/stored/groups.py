@@ -29,7 +29,7 @@ from rayft.graph.storage.adjacency import Adjacency
 from rayft.graph.storage.adjacency.groups import ALL_NODES, Group
 from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
-    Run,
+    AdjacencyRun,
     RunArrays,
     concatenated,
     offsets_of,
@@ -62,7 +62,7 @@ _MASK_BYTES = CHUNK_IDS // 8
 _ID_TYPES: dict[int, np.dtype[Any]] = {4: np.dtype(np.int32), 8: np.dtype(np.int64)}
 
 
-class _StoredRun(Run):
+class _StoredRun(AdjacencyRun):
     """A run whose arrays are views of its block."""
 
     __slots__ = ()
@@ -101,9 +101,9 @@ def _write_run(arrays: RunArrays, sink: Sink) -> Block:
     return Block(put(sink, b"".join(parts)))
 
 
-def _run_in(block: Block, size: int) -> Run:
+def _run_in(block: Block, size: int) -> AdjacencyRun:
     """The run in a block that has a place. It is one object for all groups that have it."""
-    run: Run | None = block.parsed and block.parsed()
+    run: AdjacencyRun | None = block.parsed and block.parsed()
     if run is None or run.extent is not block.extent or run.size != size:
         run = _StoredRun(size)
         run.block, run.extent = block, block.extent
@@ -155,7 +155,7 @@ def _write_group(sink: Sink, group: Group) -> StoredPart:
     return blocks, group.latest_table().tobytes() + _nodes_bytes(group) + end
 
 
-def _write_runs(runs: tuple[Run, ...], sink: Sink) -> list[tuple[Block, int]]:
+def _write_runs(runs: tuple[AdjacencyRun, ...], sink: Sink) -> list[tuple[Block, int]]:
     """Write runs of a group, and return the blocks with their numbers of entries."""
     size = sum([run.size for run in runs])
     if len(runs) > 1 and runs[0].size <= _MERGE_RATIO * (size - runs[0].size):
@@ -212,7 +212,7 @@ def adopt_groups(adjacency: Adjacency, source: Source) -> None:
             group.runs, group.legacy = runs, None
 
 
-def _stored_runs(runs: tuple[Run, ...], source: Source) -> tuple[Run, ...]:
+def _stored_runs(runs: tuple[AdjacencyRun, ...], source: Source) -> tuple[AdjacencyRun, ...]:
     for count in range(len(runs), 1, -1):
         known = runs[count - 1].merged_into
         if known is not None and known[0] == runs[: count - 1] and known[1].locate(source):
@@ -221,7 +221,7 @@ def _stored_runs(runs: tuple[Run, ...], source: Source) -> tuple[Run, ...]:
     return tuple([_stored_run(run, source) for run in runs])
 
 
-def _stored_run(run: Run, source: Source) -> Run:
+def _stored_run(run: AdjacencyRun, source: Source) -> AdjacencyRun:
     block = run.block  # once: a backup that writes the run meanwhile may replace it
     if block is not None and block.locate(source) and run.extent is not block.extent:
         return _run_in(block, run.size)

@@ -1,7 +1,7 @@
 """The entries of range indexes as blocks.
 
 A sorted run is cut into *segments* of 65,536 entries. A segment is a block with the ids and then
-the entries, and is read as a ``Run`` of its own. The directory has the last entry of each, so a
+the entries, and is read as a run of its own. The directory has the last entry of each, so a
 lookup reads one segment of each run. Runs never change: a checkpoint writes the new ones, and says
 in the directory which entries are removed and which are recent.
 """
@@ -30,8 +30,8 @@ from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.index.runs import (
     ID_BYTES,
     ByteArray,
+    IndexRun,
     Liveness,
-    Run,
     places_of,
     width_class,
 )
@@ -50,7 +50,7 @@ _MERGE_COPIES = 3
 _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
-class StoredRun(Run):
+class StoredRun(IndexRun):
     """A run whose segments of ``2 ** bits`` entries are read when they are first needed."""
 
     __slots__ = ("_extents", "_last_array", "_segments", "bits", "blocks", "lasts")
@@ -68,7 +68,7 @@ class StoredRun(Run):
         self.first, self.last, self.stored = first, lasts[-1], None
         self.bits, self.lasts, self.blocks = bits, lasts, blocks
         self._last_array = np.array(lasts, dtype=f"S{width}")
-        self._segments: list[Run | None] = [None] * len(blocks)
+        self._segments: list[IndexRun | None] = [None] * len(blocks)
         self._extents: list[Extent | None] = [None] * len(blocks)
 
     def locate(self, source: Source) -> bool:
@@ -79,7 +79,7 @@ class StoredRun(Run):
                 self._segments[number] = self._extents[number] = None
         return all(located)
 
-    def _segment(self, number: int) -> Run:
+    def _segment(self, number: int) -> IndexRun:
         segment = self._segments[number]
         if segment is None:
             block = self.blocks[number]
@@ -88,7 +88,7 @@ class StoredRun(Run):
             if len(data) != count * (8 + self.width):
                 raise block.malformed()
             entries = np.frombuffer(data, f"S{self.width}", offset=8 * count)
-            segment = Run(entries, np.frombuffer(data, np.int64, count))
+            segment = IndexRun(entries, np.frombuffer(data, np.int64, count))
             if segment.last != self.lasts[number]:
                 raise block.malformed()
             self._segments[number] = segment
@@ -216,7 +216,7 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
     return names[-1]
 
 
-def _write_run(run: Run, sink: Sink) -> Steps[StoredRun]:
+def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
     stored: StoredRun | None = run if isinstance(run, StoredRun) else run.stored
     for block in stored.blocks if stored is not None else ():
         if not block.keep(sink):
