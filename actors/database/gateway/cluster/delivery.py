@@ -182,10 +182,12 @@ class Delivery:
             while True:
                 if not request.read_only:
                     server, term = yield from self._leader(client, deadline)
-                elif server := self._choose_reader(request, away, may_offer):
+                elif server := self._choose_read_server(request, away, may_offer):
                     term = self.view.term if request.linearizable else 0
                 else:
-                    server, term = yield from self._await_reader(client, request, began, deadline)
+                    server, term = yield from self._await_read_server(
+                        client, request, began, deadline
+                    )
                 if self._terminated:
                     self._check_not_terminated(request)
                 try:
@@ -425,9 +427,9 @@ class Delivery:
         finally:
             self.in_doubt.discard(write.id)
 
-    # ----------------------------------------------------------------- readers
+    # ----------------------------------------------------------------- read servers
 
-    def _choose_reader(self, request: StateRequest, away: bool, may_offer: bool) -> int:
+    def _choose_read_server(self, request: StateRequest, away: bool, may_offer: bool) -> int:
         """The server that is to answer a request in read mode; 0 if one must be awaited.
 
         A follower must ask the leader how far the log is before it answers a linearizable read.
@@ -442,8 +444,8 @@ class Delivery:
         if away and (followers := [s for s in sorted(view.servers) if self._reads_parts(s)]):
             return followers[request.id % len(followers)]
         if request.staleness_ms_max != 0:
-            return self._any_reader(request)
-        if not self._is_reader(view.home):
+            return self._any_read_server(request)
+        if not self._is_read_server(view.home):
             request.linearizable = True
             return 0
         leader = view.serving_leader
@@ -462,24 +464,24 @@ class Delivery:
             return leader
         return view.home
 
-    def _any_reader(self, request: Request) -> int:
+    def _any_read_server(self, request: Request) -> int:
         view = self.view
-        if self._is_reader(view.home):
+        if self._is_read_server(view.home):
             return view.home
-        # Only if no reader is left is a server asked that may be far behind, or no member.
+        # Only if no read server is left is a server asked that may be far behind, or no member.
         servers = [server for server in sorted(view.servers) if not view.is_witness(server)]
-        readers = list(filter(self._is_reader, servers)) or servers
-        return readers[request.id % len(readers)] if readers else 0
+        chosen = list(filter(self._is_read_server, servers)) or servers
+        return chosen[request.id % len(chosen)] if chosen else 0
 
-    def _is_reader(self, server_id: int) -> bool:
+    def _is_read_server(self, server_id: int) -> bool:
         server = self.view.servers.get(server_id)
         usable = server is not None and server.avoided_until <= self._clock()
         return usable and self.view.may_read(server_id)
 
     def _reads_parts(self, server_id: int) -> bool:
-        return server_id != self.view.leader and self._is_reader(server_id)
+        return server_id != self.view.leader and self._is_read_server(server_id)
 
-    def _await_reader(
+    def _await_read_server(
         self, client: Client, request: StateRequest, began: float, deadline: float
     ) -> Steps[tuple[int, int]]:
         """Wait for the leader if the request needs it, or else for any server with a graph."""
@@ -490,8 +492,8 @@ class Delivery:
             except NotLeader:
                 raise NoLeader(error_texts.NO_CURRENT_READ) from None
         patience = min(deadline - self._timeout, self._clock() + self._timeout)
-        while not (server := self._any_reader(request)):
-            yield self._retry(patience, error_texts.NO_READER)
+        while not (server := self._any_read_server(request)):
+            yield self._retry(patience, error_texts.NO_READ_SERVER)
         return server, 0
 
     def _avoid(self, server_id: int, refusal: Reply, began: float, deadline: float) -> Steps[None]:
@@ -499,7 +501,7 @@ class Delivery:
         if server := self.view.servers.get(server_id):
             server.avoided_until = self._clock() + AVOID_SECONDS
         patience = limits.STALE_SECONDS_MAX if refusal.stale else self._timeout
-        reason = error_texts.STALE if refusal.stale else error_texts.NO_READER
+        reason = error_texts.STALE if refusal.stale else error_texts.NO_READ_SERVER
         yield self._retry(min(deadline, began + patience), reason)
 
     def _retry(self, deadline: float, reason: str) -> Pause:

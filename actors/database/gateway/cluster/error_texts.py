@@ -19,7 +19,7 @@ __all__ = [
     "NO_HOME",
     "NO_LEADER",
     "NO_PARTS",
-    "NO_READER",
+    "NO_READ_SERVER",
     "NO_RESULT",
     "OUT_OF_TIME",
     "OVERLOADED",
@@ -61,7 +61,7 @@ LEAVING = (
     "This server is being stopped, or leaves the cluster. Nothing was done; use another server."
 )
 OVERLOADED = "The server has too many writes waiting. Nothing was done; try again."
-NO_READER = (
+NO_READ_SERVER = (
     "No server of the cluster can answer: none can be reached, or those that can have just "
     "started and are not up to date yet. Nothing was done; try again."
 )

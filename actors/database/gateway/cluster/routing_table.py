@@ -37,7 +37,7 @@ def routing_table(view: ClusterView, database: str) -> dict[str, Any]:
     The table has the gateways of the servers that may answer reads and that the leader hears. The
     leader's gateway writes. While that is gone, the others do, by sending writes to the leader. The
     followers' gateways read, and the leader's as well if there are fewer than two of them, so that
-    one death does not leave a driver without a reader. While nobody leads there is no writer.
+    one death does not leave a driver without a read server. While nobody leads, none writes.
 
     An isolated gateway names the others, although it cannot reach them. Its client may.
     """
@@ -85,9 +85,11 @@ def _driver(hello: Mapping[str, Any]) -> str:
     return product.partition("/")[0].lower() if isinstance(product, str) else ""
 
 
-def _servers(writers: list[str], readers: list[str], routers: list[str]) -> list[dict[str, Any]]:
+def _servers(
+    writers: list[str], read_servers: list[str], routers: list[str]
+) -> list[dict[str, Any]]:
     return [
         {"role": "WRITE", "addresses": writers},
-        {"role": "READ", "addresses": readers},
+        {"role": "READ", "addresses": read_servers},
         {"role": "ROUTE", "addresses": routers},
     ]

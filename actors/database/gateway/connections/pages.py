@@ -186,5 +186,5 @@ def _why_not(view: ClusterView, *, writes: bool) -> str:
     if writes and not view.serving_leader:
         return error_texts.NO_LEADER
     if not any(view.may_read(server) for server in view.servers):
-        return error_texts.NO_READER
+        return error_texts.NO_READ_SERVER
     return ""
