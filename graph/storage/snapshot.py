@@ -73,7 +73,7 @@ from rayft.graph.storage.schema import (
     Schema,
 )
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.write_set_codec import Reader, write_options, write_vector
+from rayft.graph.storage.write_set_codec import ByteReader, write_options, write_vector
 from rayft.graph.storage.writes.index_upkeep import Saved, build_index, range_entries
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -332,7 +332,7 @@ def read_snapshot(
         if tag == _Tag.END:
             break
         try:
-            loader.load(tag, Reader(raw, 0, len(raw)))
+            loader.load(tag, ByteReader(raw, 0, len(raw)))
         except (struct.error, ValueError, IndexError, OverflowError, KeyError) as error:
             raise CorruptionError(f"snapshot section {count} ({tag.name}): {error}") from error
         except CorruptionError as error:
@@ -350,7 +350,7 @@ def read_snapshot(
 def described(description: bytes) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:
     """Read what ``describe`` wrote: a root with names and no contents, and what its schema has."""
     loader = _Loader(_DESCRIPTION_VERSION)
-    loader.load(_Tag.META, Reader(description, 0, len(description)))
+    loader.load(_Tag.META, ByteReader(description, 0, len(description)))
     return loader.root, loader.indexes, loader.constraints
 
 
@@ -431,7 +431,7 @@ class _Loader:
         self.constraints: list[ConstraintInfo] = []
         self.begun = False
 
-    def load(self, tag: _Tag, reader: Reader) -> None:
+    def load(self, tag: _Tag, reader: ByteReader) -> None:
         if self.begun is (tag == _Tag.META):
             raise CorruptionError("the first section, and no other, must be META")
         self.begun = True
@@ -460,7 +460,7 @@ class _Loader:
         if reader.position != reader.end:
             raise CorruptionError(f"{reader.end - reader.position} bytes too many")
 
-    def _meta(self, reader: Reader) -> None:
+    def _meta(self, reader: ByteReader) -> None:
         root = self.root
         root.next_node_id, root.next_relationship_id = reader.i64(), reader.i64()
         if not (0 <= root.next_node_id <= ID_MAX and 0 <= root.next_relationship_id <= ID_MAX):
@@ -501,7 +501,7 @@ class _Loader:
             rule = ConstraintInfo(name, kind, entity, label, properties, wanted)
             self.constraints.append(rule)
 
-    def _bitmap(self, members: Bitmap, reader: Reader) -> None:
+    def _bitmap(self, members: Bitmap, reader: ByteReader) -> None:
         while reader.position < reader.end:
             chunk = self._new_chunk(members, int(reader.i64()))
             bits = reader.bits(CHUNK_IDS)
@@ -513,13 +513,13 @@ class _Loader:
             raise CorruptionError(f"chunk {number} occurs twice or is out of range")
         return number
 
-    def _label(self, label: int, reader: Reader) -> None:
+    def _label(self, label: int, reader: ByteReader) -> None:
         members = Bitmap(Epoch())
         self._bitmap(members, reader)
         if self.root.own_labels().add(label, members.scan(0, members.count)[0]) != members.count:
             raise CorruptionError("a node has a label twice")
 
-    def _property(self, columns: Properties, key: int, reader: Reader) -> None:
+    def _property(self, columns: Properties, key: int, reader: ByteReader) -> None:
         numbers = reader.array("<u8", reader.u32()).tolist()
         tags = reader.array(np.uint8, len(numbers) * CHUNK_IDS)
         if np.count_nonzero(tags) > DENSE_CELLS_MIN * len(numbers):
@@ -535,7 +535,9 @@ class _Loader:
         if columns.write(key, ids, held.vector_of(tags[rows], cells)):
             raise CorruptionError("an entity has a property twice")
 
-    def _column(self, column: Column, numbers: list[int], tags: TagArray, reader: Reader) -> None:
+    def _column(
+        self, column: Column, numbers: list[int], tags: TagArray, reader: ByteReader
+    ) -> None:
         cells = _read_cells(column, tags, reader)
         for position, number in enumerate(numbers):
             own_tags, own_cells = column.own(self._new_chunk(column, number))
@@ -543,7 +545,7 @@ class _Loader:
             own_tags[:] = tags[start : start + CHUNK_IDS]
             own_cells[:] = cells[start : start + CHUNK_IDS]
 
-    def _relationships(self, reader: Reader) -> None:
+    def _relationships(self, reader: ByteReader) -> None:
         root = self.root
         table = root.table
         parts: list[tuple[IntArray, npt.NDArray[Any], IntArray, IntArray]] = []
@@ -584,7 +586,7 @@ class _Loader:
         return root
 
 
-def _read_cells(owner: TaggedCells, tags: TagArray, reader: Reader) -> IntArray:
+def _read_cells(owner: TaggedCells, tags: TagArray, reader: ByteReader) -> IntArray:
     """Read the cells that have these tags. ``owner`` counts them, and its heap takes values."""
     counts = np.bincount(tags, minlength=TAGS)
     if len(counts) > TAGS:
@@ -612,14 +614,14 @@ def _read_cells(owner: TaggedCells, tags: TagArray, reader: Reader) -> IntArray:
     return cells
 
 
-def _name(reader: Reader, names: Names) -> int:
+def _name(reader: ByteReader, names: Names) -> int:
     number = reader.u32()
     if number >= len(names):
         raise CorruptionError(f"name {number} is not in the catalog")
     return number
 
 
-def _get_texts(reader: Reader) -> list[str]:
+def _get_texts(reader: ByteReader) -> list[str]:
     count = reader.u32()
     if count > CATALOG_NAMES_MAX:
         raise CorruptionError(f"{count} names are more than {CATALOG_NAMES_MAX}")

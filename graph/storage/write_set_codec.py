@@ -74,7 +74,7 @@ from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
 __all__ = [
     "VERSION",
-    "Reader",
+    "ByteReader",
     "decode",
     "encode",
     "write_options",
@@ -389,7 +389,7 @@ def decode(data: bytes) -> WriteSet:
             if kind is not None and data.startswith(_ONE_ID, position + 1):
                 position = _read_change(data, position, kind, write_set.steps)
             else:
-                position = _read_other(Reader(data, position, end), write_set)
+                position = _read_other(ByteReader(data, position, end), write_set)
     except (struct.error, ValueError, IndexError, OverflowError) as error:
         raise CorruptionError(f"a write set is damaged: {error}") from error
     if position > end:
@@ -459,11 +459,11 @@ def _read_property(data: bytes, position: int) -> tuple[str, Any, int]:
         return key, _ONE_FLOAT.unpack_from(data, start)[2], start + _ONE_FLOAT.size
     if kind == _OBJECT_KIND:
         return key, *read_value(data, start + _VECTOR.size)
-    reader = Reader(data, start, len(data))
+    reader = ByteReader(data, start, len(data))
     return key, reader.vector(1).to_list()[0], reader.position
 
 
-def _read_other(reader: Reader, write_set: WriteSet) -> int:
+def _read_other(reader: ByteReader, write_set: WriteSet) -> int:
     """Read a columnar operation, or an annex, into ``write_set``."""
     tag = reader.u8()
     if tag == _CAPTURE:
@@ -479,7 +479,7 @@ def _read_other(reader: Reader, write_set: WriteSet) -> int:
     return reader.position
 
 
-def _read_operation(reader: Reader, tag: int) -> Operation:
+def _read_operation(reader: ByteReader, tag: int) -> Operation:
     kind = _TYPES.get(tag)
     if kind is None:
         raise CorruptionError(f"unknown operation {tag} in a write set; is it of a newer version?")
@@ -503,7 +503,7 @@ def _read_operation(reader: Reader, tag: int) -> Operation:
     return _read_schema_operation(reader, kind, tag)
 
 
-def _read_relationships(reader: Reader) -> CreateRelationships:
+def _read_relationships(reader: ByteReader) -> CreateRelationships:
     ids = reader.ids()
     type_name = reader.name()
     sources, targets = reader.ids(), reader.ids()
@@ -512,7 +512,7 @@ def _read_relationships(reader: Reader) -> CreateRelationships:
     return CreateRelationships(ids, type_name, sources, targets, reader.properties(len(ids)))
 
 
-def _read_schema_operation(reader: Reader, kind: type, tag: int) -> Operation:
+def _read_schema_operation(reader: ByteReader, kind: type, tag: int) -> Operation:
     flag = reader.u8() != 0
     name = reader.name()
     if kind is DropIndex:
@@ -532,7 +532,7 @@ def _read_schema_operation(reader: Reader, kind: type, tag: int) -> Operation:
     )
 
 
-class Reader:
+class ByteReader:
     """A cursor over bytes that never goes beyond ``end``."""
 
     __slots__ = ("data", "end", "position")

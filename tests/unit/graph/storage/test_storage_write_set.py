@@ -21,7 +21,7 @@ from rayft.graph.storage import write_set as write_set_module
 from rayft.graph.storage import write_set_codec
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.write_set import CreateNodes, SetNodeProperty, WriteSet
-from rayft.graph.storage.write_set_codec import VERSION, Reader, decode, encode, write_vector
+from rayft.graph.storage.write_set_codec import VERSION, ByteReader, decode, encode, write_vector
 from rayft.graph.storage.writes.conflict_keys import conflict_keys, opposite
 from rayft.graph.values.vector import Kind, Vector
 
@@ -285,4 +285,4 @@ def test_what_does_not_fit_its_field_is_refused() -> None:
 def test_columns_of_text_come_back(texts: list[str | None]) -> None:
     data = bytearray()
     write_vector(data, Vector.objects(texts, Kind.STRING))
-    assert Reader(bytes(data), 0, len(data)).vector(len(texts)).to_list() == texts
+    assert ByteReader(bytes(data), 0, len(data)).vector(len(texts)).to_list() == texts
