@@ -8,8 +8,8 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.gds import catalog, native_projection
-from rayft.graph.gds.catalog import UserCatalog
+from rayft.graph.gds import catalog_access, native_projection
+from rayft.graph.gds.catalog_access import UserCatalog
 from rayft.graph.gds.configuration import refusal
 from rayft.graph.gds.cypher_projection import project_by_queries
 from rayft.graph.gds.declaring import CATALOG, Rows, procedure, readable_size
@@ -43,7 +43,7 @@ def _drop(call: Call, names: Any, fail_if_missing: bool, database: str, owner: s
     found = [look_up(each, owner) for each in (names if isinstance(names, list) else [names])]
     for stored in {id(each): each for each in found if each is not None}.values():
         description = _description(call, stored)
-        catalog.drop(call.execution, stored)
+        catalog_access.drop(call.execution, stored)
         yield description
 
 

@@ -10,7 +10,7 @@ import numpy as np
 from rayft.graph.algorithms.node_values import as_vector, pieces
 from rayft.graph.algorithms.options import Option
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.gds import catalog
+from rayft.graph.gds import catalog_access
 from rayft.graph.gds.configuration import (
     COMMON,
     CONCURRENCY,
@@ -43,7 +43,7 @@ _TO_UNDIRECTED = (
 def _open(call: Call, name: Any, given: Any, *more: Option) -> tuple[Projection, Configuration]:
     options = (*more, CONCURRENCY, WRITE_CONCURRENCY, *COMMON)
     configuration = read_configuration("this procedure", options, given)
-    known = catalog.UserCatalog(call.execution.context)
+    known = catalog_access.UserCatalog(call.execution.context)
     return known.open(name, configuration["username"]), configuration
 
 
@@ -121,7 +121,9 @@ def _drop_node_properties(call: Call, name: Any, keys: Any, given: Any) -> Rows:
     labels = [projection.properties[each].header["labels"] for each in names]
     removed = sum([int(np.count_nonzero(projection.members(each))) for each in labels])
     if names:
-        catalog.alter(call.execution, projection.stored, {}, [PROPERTY + each for each in names])
+        catalog_access.alter(
+            call.execution, projection.stored, {}, [PROPERTY + each for each in names]
+        )
     yield {"graphName": name, "nodeProperties": sorted(names), "propertiesRemoved": removed}
 
 
@@ -173,7 +175,7 @@ def _write_relationships(call: Call, name: Any, type_name: Any, keys: Any, given
 def _drop_relationships(call: Call, name: Any, type_name: Any) -> Rows:
     projection, _ = _open(call, name, {})
     header = projection.types[_one_type(projection, type_name)].header
-    catalog.alter(call.execution, projection.stored, {}, [TYPE + type_name])
+    catalog_access.alter(call.execution, projection.stored, {}, [TYPE + type_name])
     yield {
         "graphName": name,
         "relationshipType": type_name,
@@ -204,7 +206,7 @@ def _to_undirected(call: Call, name: Any, given: Any) -> Rows:
             found = aggregated(found, ways, call.budget)
         computed = job.lap_ms()
         parts = type_part(target, found, projection.node_count, MUTATED, call.budget)
-        catalog.alter(call.execution, projection.stored, parts)
+        catalog_access.alter(call.execution, projection.stored, parts)
     yield dict.fromkeys(_TIMES, 0) | {
         "computeMillis": computed,
         "mutateMillis": job.lap_ms(),

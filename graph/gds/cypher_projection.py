@@ -19,7 +19,7 @@ from rayft.graph.cypher.apoc.support.statements import run_statement
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.statement_writer import map_of
-from rayft.graph.gds.catalog import UserCatalog
+from rayft.graph.gds.catalog_access import UserCatalog
 from rayft.graph.gds.configuration import (
     COMMON,
     CONCURRENCY,

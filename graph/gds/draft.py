@@ -12,7 +12,7 @@ from rayft.graph.algorithms.projection import float_values
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.errors import GraphError
-from rayft.graph.gds import catalog
+from rayft.graph.gds import catalog_access
 from rayft.graph.gds.configuration import refusal, shown
 from rayft.graph.gds.packed_projection import (
     Relationships,
@@ -65,12 +65,12 @@ class Draft:
         context = self._execution.context
         header = {
             "configuration": shown(configuration),
-            "created_ms": catalog.now_ms(context),
+            "created_ms": catalog_access.now_ms(context),
             "stored_nodes": stored_nodes,
-            "visibility": catalog.UserCatalog(context).visibility(),
+            "visibility": catalog_access.UserCatalog(context).visibility(),
         }
         parts = nodes_part(self.ids, header, self._budget) | self._parts
-        catalog.create(self._execution, name, parts)
+        catalog_access.create(self._execution, name, parts)
 
 
 def unfit_property(name: str, value: Any) -> GraphError:

@@ -11,7 +11,7 @@ from rayft.graph.algorithms.catalogue import Job
 from rayft.graph.algorithms.projection import POSITIONS_MAX, Graph
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.gds.adapters import GdsAlgorithm, similarity_properties
-from rayft.graph.gds.catalog import UserCatalog
+from rayft.graph.gds.catalog_access import UserCatalog
 from rayft.graph.gds.configuration import Configuration, option, read_configuration
 from rayft.graph.gds.declaring import Rows, readable_size
 from rayft.graph.gds.invocation import WEIGHT, job_options

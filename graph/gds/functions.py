@@ -19,7 +19,7 @@ from rayft.graph.values.references import NodeRef, boxed
 from rayft.graph.values.vector import Kind, Vector
 
 if TYPE_CHECKING:
-    from rayft.graph.gds.catalog import UserCatalog
+    from rayft.graph.gds.catalog_access import UserCatalog
 
 __all__ = ["GDS_FUNCTIONS"]
 
@@ -51,7 +51,8 @@ GDS_FUNCTIONS.function(
 
 
 def _catalog(context: Context) -> UserCatalog:
-    from rayft.graph.gds.catalog import UserCatalog  # it needs the operators, which need functions
+    # It needs the operators, which need functions.
+    from rayft.graph.gds.catalog_access import UserCatalog
 
     return UserCatalog(context)
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from rayft.graph.algorithms.catalogue import Runner
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
-from rayft.graph.gds import catalog
+from rayft.graph.gds import catalog_access
 from rayft.graph.gds.adapters import GDS_ALGORITHMS, GdsAlgorithm
 from rayft.graph.gds.configuration import (
     COMMON,
@@ -115,7 +115,7 @@ class _Mode:
             call.budget.progress, written = 1.0, 0
             if mode == "mutate":
                 written, parts = result.mutate(selection, configuration)
-                catalog.alter(call.execution, projection.stored, parts)
+                catalog_access.alter(call.execution, projection.stored, parts)
             elif mode == "write":
                 written = result.write(call, configuration)
         if streams:
@@ -133,7 +133,7 @@ def _shared_bytes(call: Call) -> int:
 
 def _selection(call: Call, name: Any, configuration: Configuration) -> Selection:
     """What a call works on. The rows of a CALL share it while they ask for the same."""
-    user_catalog = catalog.UserCatalog(call.execution.context)
+    user_catalog = catalog_access.UserCatalog(call.execution.context)
     chosen = configuration["nodeLabels"], configuration["relationshipTypes"]
     stored = user_catalog.get(name, configuration["username"])
     kept = call.memo.get("selection")

@@ -18,7 +18,7 @@ from rayft.graph.algorithms.options import Option
 from rayft.graph.algorithms.projection import node_ids, positions_by_id, read_relationships
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.runtime.budget import Budget
-from rayft.graph.gds.catalog import UserCatalog
+from rayft.graph.gds.catalog_access import UserCatalog
 from rayft.graph.gds.configuration import (
     COMMON,
     CONCURRENCY,
