@@ -194,6 +194,7 @@ GQL_STATUSES: dict[str, tuple[str, str]] = {
         "invalid combination of statement types",
     ),
     _DATABASE + "Transaction.TransactionStartFailed": ("25N17", "implicit transaction required"),
+    _CLIENT + "Transaction.TransactionHookFailed": ("25N02", "unable to complete transaction"),
     DEADLOCK_DETECTED: ("50N05", "deadlock detected"),
     OUTDATED: ("25N11", "conflicting transaction state"),
     _CLIENT + "Transaction.TransactionAccessedConcurrently": (

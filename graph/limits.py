@@ -20,6 +20,8 @@ __all__ = [
     "PLAN_DEPTH_MAX",
     "PLAN_STEPS_MAX",
     "SNAPSHOT_SECTION_BYTES_MAX",
+    "TRIGGERS_MAX",
+    "TRIGGER_CHARS_MAX",
     "VALUE_BYTES_MAX",
     "WRITE_SET_BYTES_MAX",
     "WRITE_SET_OPERATIONS_MAX",
@@ -49,6 +51,11 @@ CHANGE_LOG_BYTES_MAX = 512 * 1024 * 1024
 
 INDEXES_MAX = 4_096
 INDEX_PROPERTIES_MAX = 16
+
+# Each write asks every trigger of its database whether it fires.
+TRIGGERS_MAX = 100
+# Of a trigger's name, statement and parameters. The engine keeps the plan of such a text.
+TRIGGER_CHARS_MAX = 16_000
 
 # One transaction: larger imports come in batches, so that a log entry can be sent and applied
 # without holding up the others.

@@ -25,6 +25,7 @@ from rayft.graph.cypher.procedures.schema_show import SHOW_COLUMNS, show_procedu
 from rayft.graph.cypher.procedures.tool_procedures import TOOL_PROCEDURES
 from rayft.graph.cypher.procedures.user_functions import with_user_functions
 from rayft.graph.cypher.procedures.vector_procedures import SEARCH_PROCEDURES, VECTOR_PROCEDURES
+from rayft.graph.cypher.triggers.procedures import TRIGGER_PROCEDURES
 from rayft.graph.gds.procedures import gds_procedures
 
 __all__ = ["procedure_library"]
@@ -68,6 +69,7 @@ def procedure_library(
         **callable_ones,
         **show_procedures(callable_ones),
         **SEARCH_PROCEDURES,
+        **TRIGGER_PROCEDURES,
         "@dbms.components": components_25(callable_ones["dbms.components"]),
         **SUMMARIES.procedures,
         LOAD_CSV: load,  # what the clause reads with: see ``procedures/load_csv.py``

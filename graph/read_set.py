@@ -19,8 +19,7 @@ write disturbs them, or a statement that writes through them alone.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass, field, fields, is_dataclass
+from dataclasses import dataclass, field, fields
 from typing import Any
 
 import numpy as np
@@ -30,6 +29,7 @@ from rayft.graph.cypher.effects import read_by_function
 from rayft.graph.cypher.prepared import Prepared
 from rayft.graph.cypher.procedures.load_csv import LOAD_CSV
 from rayft.graph.cypher.syntax.label_logic import alternatives
+from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.gds.names import GDS
 from rayft.graph.in_transactions import PieceShape
 from rayft.graph.storage import write_set as w
@@ -129,13 +129,20 @@ class ReadSet:
             return bool(self.mentioned and other.mentioned)
         return bool((self.mentioned & other.mentioned) - {_ANY})
 
+    def joined(self, other: ReadSet) -> ReadSet:
+        """The read set of two statements in one transaction."""
+        names = [one.name for one in fields(self)]
+        return ReadSet(*[getattr(self, name) | getattr(other, name) for name in names])
+
     def is_disturbed_by(self, write_set: w.WriteSet, start: Root) -> bool:
         """Whether a write may change the outcome of the statement, which began on ``start``.
 
         No write since ``start`` may have disturbed it.
         """
-        if self.everything or write_set.has_schema:
-            return not write_set.empty
+        if write_set.has_schema or (write_set.triggers and write_set.defines_triggers):
+            return True
+        if self.everything:
+            return bool(write_set.steps or write_set.projections)
         if not (self.labels or self.types or self.given):
             return False
         return any(self._is_disturbed_by(step, start) for step in write_set.operations)
@@ -195,7 +202,7 @@ def read_set_of(prepared: Prepared) -> ReadSet:
         found.keys.add(_ANY)
     trees = (statement, shape.piece.clauses) if isinstance(shape, PieceShape) else (statement,)
     created: set[int] = set()  # the patterns of CREATE, which look for nothing
-    for node in _walk(trees):
+    for node in all_nodes(trees):
         if isinstance(node, s.Create):
             created.update(map(id, node.patterns))
         elif isinstance(node, s.PathPattern):
@@ -204,18 +211,6 @@ def read_set_of(prepared: Prepared) -> ReadSet:
         elif type(node) not in _TRANSPARENT:
             _note(node, found)
     return found
-
-
-def _walk(trees: tuple[Any, ...]) -> Iterator[Any]:
-    """All nodes of syntax trees, parents first."""
-    stack: list[Any] = [trees]
-    while stack:
-        node = stack.pop()
-        if isinstance(node, tuple | list | frozenset):
-            stack.extend(node)
-        elif is_dataclass(node):
-            yield node
-            stack.extend(getattr(node, one.name) for one in fields(node))
 
 
 def _returns_no_entity(query: s.SingleQuery) -> bool:

@@ -102,6 +102,16 @@ TRIAL_ELAPSED_SECONDS_MAX = 0.25
 # A statement or COMMIT that works on more rows at once runs beside other writes, and so does CREATE
 # INDEX or CREATE CONSTRAINT in a graph with more entities. So many take some tens of milliseconds.
 LONG_WRITE_ROWS_MIN = 20_000
+# One run of a trigger. Those of a serializable COMMIT hold up all other writes meanwhile.
+TRIGGER_SECONDS_MAX = 60.0
+SERIAL_TRIGGER_SECONDS_MAX = 2.0
+# The backlog of one trigger, from which on the transactions that would fire it are refused. Every
+# server has it in memory, and writes it with each checkpoint.
+TRIGGER_BACKLOG_MAX = 10_000
+TRIGGER_BACKLOG_BYTES_MAX = 64 * 2**20
+# A backlog is worked off for so long in one batch, and rests so long after a transient error.
+TRIGGER_BATCH_SECONDS = 0.1
+TRIGGER_RETRY_SECONDS = 1.0
 # Long writes that run at one time, each on a fork of the graph. Further ones queue.
 LONG_WRITES_MAX = 16
 # Of other writes so much is kept for a long one to catch up with. Beyond it, the long one is

@@ -1,7 +1,7 @@
 """The triggers of a database as a root stores them: definitions, backlogs and failures.
 
 They are a part of the root, so they are forked, committed, replicated and saved with the graph.
-``Triggers`` is immutable, and a write set changes it. ``graph/triggers/`` runs the statements.
+``Triggers`` is immutable, and a write set changes it. ``graph/cypher/triggers/`` has the rest.
 
 A transaction that fires a trigger after the commit has an ``Enqueue`` in its own write set, and the
 trigger's writes have the ``Dequeue`` in theirs. So no state has a change without its firing, or the
@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cached_property
+from typing import Final
 
 import msgspec
 from msgspec import Struct
@@ -21,6 +22,7 @@ from rayft.graph.errors import ConflictError, CorruptionError
 
 __all__ = [
     "NO_TRIGGERS",
+    "Backlog",
     "Define",
     "Definition",
     "Dequeue",
@@ -35,6 +37,9 @@ __all__ = [
     "decode_change",
     "encode_change",
 ]
+
+# The square root of the longest backlog, so that a change copies as little as it can.
+_PAGE_FIRINGS: Final = 100
 
 
 class Definition(Struct, frozen=True, array_like=True):
@@ -53,9 +58,37 @@ class Definition(Struct, frozen=True, array_like=True):
 class Firing(Struct, frozen=True, array_like=True):
     """A committed transaction for which a trigger is yet to run."""
 
-    events: bytes  # ``graph/triggers/events.py``
+    events: bytes  # ``graph/cypher/triggers/events.py``
     invoker: str = ""  # the identity of its user, if the trigger runs with that user's rights
     token_roles: tuple[str, ...] | None = None  # if that user came with a token
+
+
+class Backlog(Struct, frozen=True, array_like=True):
+    """An immutable queue of firings. Its versions share all pages but the first or the last."""
+
+    pages: tuple[tuple[Firing, ...], ...] = ()  # none of them is empty
+    count: int = 0
+    size_bytes: int = 0
+
+    def __len__(self) -> int:
+        return self.count
+
+    @property
+    def first(self) -> Firing:
+        return self.pages[0][0]
+
+    def with_last(self, firing: Firing) -> Backlog:
+        pages = self.pages
+        if pages and len(pages[-1]) < _PAGE_FIRINGS:
+            pages = (*pages[:-1], (*pages[-1], firing))
+        else:
+            pages = (*pages, (firing,))
+        return Backlog(pages, self.count + 1, self.size_bytes + len(firing.events))
+
+    def without_first(self) -> Backlog:
+        rest, later = self.pages[0][1:], self.pages[1:]
+        pages = (rest, *later) if rest else later
+        return Backlog(pages, self.count - 1, self.size_bytes - len(self.first.events))
 
 
 class Trigger(Struct, frozen=True, array_like=True):
@@ -64,8 +97,7 @@ class Trigger(Struct, frozen=True, array_like=True):
     name: str
     definition: Definition
     paused: bool = False  # it does not fire, but its backlog is worked off
-    backlog: tuple[Firing, ...] = ()
-    backlog_bytes: int = 0
+    backlog: Backlog = Backlog()
     dequeued: int = 0  # so many firings have left the backlog
     failures: int = 0
     last_error: str = ""
@@ -133,7 +165,7 @@ class Triggers:
 
     @property
     def size_bytes(self) -> int:
-        return sum([trigger.backlog_bytes for trigger in self.by_name.values()])
+        return sum([trigger.backlog.size_bytes for trigger in self.by_name.values()])
 
     def changed(self, changes: Iterable[TriggerChange]) -> Triggers:
         """Return the triggers after some changes.
@@ -176,15 +208,13 @@ NO_TRIGGERS = Triggers({})
 
 
 def _changed(trigger: Trigger, change: Pause | Enqueue | Dequeue | Fail) -> Trigger:
-    backlog, size = trigger.backlog, trigger.backlog_bytes
+    backlog = trigger.backlog
     if isinstance(change, Enqueue):
-        size += len(change.firing.events)
-        return replace(trigger, backlog=(*backlog, change.firing), backlog_bytes=size)
+        return replace(trigger, backlog=backlog.with_last(change.firing))
     if isinstance(change, Dequeue):
         if not backlog or change.number != trigger.dequeued:
             raise _conflict(trigger.name)
-        size -= len(backlog[0].events)
-        return replace(trigger, backlog=backlog[1:], backlog_bytes=size, dequeued=change.number + 1)
+        return replace(trigger, backlog=backlog.without_first(), dequeued=change.number + 1)
     if isinstance(change, Fail):
         return replace(trigger, failures=trigger.failures + 1, last_error=change.error)
     return replace(trigger, paused=change.paused)

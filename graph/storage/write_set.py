@@ -48,7 +48,7 @@ from rayft.graph.storage.entity_changes import (
 )
 from rayft.graph.storage.projections import CatalogChange
 from rayft.graph.storage.schema import LOOKUP, TTL, ConstraintSpec, IndexSpec
-from rayft.graph.storage.triggers import TriggerChange
+from rayft.graph.storage.triggers import Define, Drop, Pause, TriggerChange
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
@@ -272,6 +272,11 @@ class WriteSet:
     @property
     def has_schema(self) -> bool:
         return not _SCHEMA_TYPES.isdisjoint(map(type, self.steps))
+
+    @property
+    def defines_triggers(self) -> bool:
+        """Whether the write set changes which triggers fire."""
+        return any(isinstance(change, Define | Drop | Pause) for change in self.triggers)
 
     def _columns(self) -> Iterator[Vector]:
         for operation in self.operations:

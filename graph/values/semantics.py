@@ -24,7 +24,7 @@ from neo4j.spatial import Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.errors import CypherTypeError
-from rayft.graph.values import UUID, NumberVector
+from rayft.graph.values import UUID, Node, NumberVector, Relationship
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work
 from rayft.graph.values.temporal.values import (
     NANOS_PER_SECOND,
@@ -34,6 +34,7 @@ from rayft.graph.values.temporal.values import (
     zone_name,
 )
 from rayft.graph.values.temporal.wide_dates import WideDate
+from rayft.graph.values.values import DeletedRelationship
 
 __all__ = [
     "NAN_KEY",
@@ -82,6 +83,9 @@ _RANKS: dict[type, int] = {
     dict: MAP,
     NodeRef: NODE,
     RelationshipRef: RELATIONSHIP,
+    Node: NODE,  # virtual entities, such as the deleted ones that a trigger sees
+    Relationship: RELATIONSHIP,
+    DeletedRelationship: RELATIONSHIP,
     list: LIST,
     tuple: LIST,
     PathRef: PATH,
@@ -397,6 +401,6 @@ def group_key(value: Any, work: Work | None = None) -> Any:
         return (rank, _srid(value), tuple(value))
     if rank == BYTES:
         return bytes(value)
-    if rank in (VECTOR, IDENTIFIER):
+    if rank in (VECTOR, IDENTIFIER, NODE, RELATIONSHIP):
         return value
     return group_key(bool(value) if rank == BOOLEAN else value + 0)

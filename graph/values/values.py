@@ -16,7 +16,7 @@ from uuid import UUID
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.number_vectors import NumberVector
 
-__all__ = ["UUID", "Node", "NumberVector", "Path", "Relationship", "Value"]
+__all__ = ["UUID", "DeletedRelationship", "Node", "NumberVector", "Path", "Relationship", "Value"]
 
 # None, bool, int, float, str, bytes, list, dict, temporal, point, vector, UUID, Node, ...
 Value = Any
@@ -115,6 +115,13 @@ class Relationship(_Entity):
 
     def __hash__(self) -> int:
         return hash(("relationship", self.id))
+
+
+@dataclass(slots=True, eq=False)
+class DeletedRelationship(Relationship):
+    """A deleted relationship as a trigger sees it. ``ends`` has those of its ends that are gone."""
+
+    ends: tuple[Node | None, Node | None] = (None, None)
 
 
 @dataclass(frozen=True, slots=True)

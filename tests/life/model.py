@@ -45,6 +45,7 @@ class Database:
     keeps_past: bool = False
     past: dict[str, Graph] = field(default_factory=dict)  # by bookmark
     has_quota: bool = False
+    has_triggers: bool = False
     # The users who may read it, each with what is denied: "Secret" nodes, or the property "text".
     readers: dict[str, set[str]] = field(default_factory=dict)
 

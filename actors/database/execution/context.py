@@ -148,6 +148,7 @@ class RequestContext(Struct, eq=False):
     # reply in place of a client, and finds the result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
     result: Result | None = None
+    trigger: str = ""  # if the leader's own write is to work off the backlog of this trigger
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.
     bound_in: int | None = None

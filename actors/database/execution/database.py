@@ -167,6 +167,7 @@ class Database:
         root = open_graph(self.record, self._stored(), self._borrow_index)
         self._databases.open[self], self._indexes = None, None
         self._opened_ids = _used_ids(root)
+        self._databases.note_backlog(self, root)
         return root
 
     def _stored(self) -> StoredRoot | None:
@@ -272,6 +273,7 @@ class Database:
             self.set_changed()
         if isinstance(root, Root):
             self.head = open_graph(record, root)
+            self._databases.note_backlog(self, self.head)
             self._databases.open[self] = None
         else:
             self._own = root
@@ -300,6 +302,7 @@ class Database:
         self.dropped, self.leader_view = True, None
         self._databases.suspended.discard(self.record.number)
         self._databases.open.pop(self, None)
+        self._databases.backlogged.pop(self, None)
         self._databases.unsaved[self.record.number] = None
         if self.base is not None:
             self.base.drop()
@@ -473,6 +476,7 @@ class Databases:
         self.restored_count = 0
         self.open: dict[Database, None] = {}  # an ordered set
         self.branched: dict[Database, None] = {}  # likewise, those that have had branches
+        self.backlogged: dict[Database, None] = {}  # likewise, where triggers may have a backlog
         # Ordered sets of the databases that were written, each emptied by one periodic job.
         self.uncompacted: dict[Database, None] = {}
         self.uncompared: dict[Database, None] = {}
@@ -518,7 +522,16 @@ class Databases:
         database.set_changed()
         if database.parent is not None:
             database.parent.note_branch_ids(root)
+        if root.triggers.by_name or self.backlogged:
+            self.note_backlog(database, root)
         self.describe(database, root)
+
+    def note_backlog(self, database: Database, root: Root) -> None:
+        """Record whether triggers have a backlog, so that a new leader need not open each graph."""
+        if root.triggers.backlog_count:
+            self.backlogged[database] = None
+        else:
+            self.backlogged.pop(database, None)
 
     def describe(self, database: Database, root: Root) -> None:
         """Repeat in the directory what must be known of a graph without opening it."""

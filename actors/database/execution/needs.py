@@ -13,6 +13,7 @@ from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.statements.rules import PROCEDURE_RULES, RULES, Need, OpenTo
 from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.parser.triggers import CREATE_TRIGGER, DROP_TRIGGER, LIST_TRIGGERS
 from rayft.graph.cypher.syntax import Mode, commands
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.engine import Prepared
@@ -34,7 +35,7 @@ _P: Final = PrivilegeAction
 Demand: TypeAlias = tuple[Right | PrivilegeAction, str]
 
 # These reach data without the engine's filter, so nothing may be hidden from their user.
-RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES, _P.TTL_MANAGEMENT})
+RAW_ACTIONS: Final = frozenset({_P.BACKUP, _P.READ_CHANGES, _P.TTL_MANAGEMENT, _P.TRIGGER})
 
 # Before a request's database is known, a right or privilege in a database means only that the user
 # must have some privilege.
@@ -186,6 +187,11 @@ _RIGHTS: Final[Mapping[Right, tuple[PrivilegeAction, ...]]] = {
 _PROCEDURES: Final[Mapping[str, tuple[PrivilegeAction, ...]]] = {
     **dict.fromkeys(("db.cdc.query", "rayft.changes.records"), (_P.READ_CHANGES,)),
     "@show ttl": (_P.TTL_MANAGEMENT,),
+    **dict.fromkeys((CREATE_TRIGGER, DROP_TRIGGER, LIST_TRIGGERS), (_P.TRIGGER,)),
+    **{
+        f"apoc.trigger.{name}": (_P.TRIGGER,)
+        for name in ("install", "drop", "dropAll", "start", "stop", "show", "list")
+    },
     "db.createIndex": (_P.CREATE_INDEX,),
     "db.createNodeKey": (_P.CREATE_CONSTRAINT,),
     "db.createUniquePropertyConstraint": (_P.CREATE_CONSTRAINT,),

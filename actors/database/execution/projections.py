@@ -44,6 +44,8 @@ def caller_of(transaction: OpenTransaction, guard: Guard, window: Window | None)
         window and partial(listed_states, window),
         identity=guard.identity(request),
         name_of=guard.users.name_of,
+        has_token=request.token_user is not None and not request.impersonated,
+        aliases=record.names,
     )
 
 

@@ -24,7 +24,7 @@ from rayft.actors.database.rpc.replies import Reply
 from rayft.graph.cypher.runtime.budget import TERMINATED
 from rayft.graph.errors import LimitError
 
-__all__ = ["Replies", "Scheduler", "Trial"]
+__all__ = ["Overran", "Replies", "Scheduler", "Trial"]
 
 # After so much work the short lane's replies leave, although more tasks wait. The gateway and its
 # clients then work beside the server, instead of waiting for the end of the queue.
@@ -90,6 +90,10 @@ class Scheduler:
         context.run_seconds = max(context.run_seconds - seconds_waited(), 0.0)
         if reply is not None:
             self._reply_all([(context, reply)])
+
+
+class Overran(Exception):  # no error: the write runs again as a long one
+    """A write was stopped in its trial on the head."""
 
 
 class Trial:

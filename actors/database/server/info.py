@@ -128,6 +128,7 @@ def storage_info(
         items += storage_items(reports, machine.executor.runtime.time_of_day())
         if request.database == SYSTEM_DATABASE:
             items += _about_all_databases(request, machine)
+    backlogged = [one for one in list(replica.databases.backlogged) if one.is_open]
     items += [
         ("memory_usage", pool.resident_bytes()),
         ("disk_usage", directory.bytes_on_disk()),
@@ -138,6 +139,8 @@ def storage_info(
         ("long_queries", scheduler.long_running),
         ("waiting_queries", scheduler.waiting),
         ("waiting_writes", machine.writer.waiting_count),
+        ("trigger_backlog", sum(one.recent_root().triggers.backlog_count for one in backlogged)),
+        ("trigger_failures", machine.writer.long_writes.firer.failures),
         *fleet.storage_items(),
         *machine.expiry.storage_items(),
     ]

@@ -45,12 +45,18 @@ class OwnWrites:
         self._running: dict[RequestContext, Then] = {}
 
     def start(
-        self, database: Database, request: Begin, parameters: Mapping[str, Any], then: Then
+        self,
+        database: Database,
+        request: Begin,
+        parameters: Mapping[str, Any],
+        then: Then,
+        trigger: str = "",
     ) -> None:
         """Queue the statement of ``request``, with the rights of its user or else the cluster's.
 
         ``then`` is called exactly once, in this thread, and at once if the statement is invalid.
         The queue's limits do not apply, so the caller must limit how many writes it has under way.
+        With a ``trigger``, the write works off that one's backlog in place of the statement.
         """
         executor, identity = self._executor, next(self._ids)
         # Nobody will ask for its outcome, so the replicated state may forget its id at once.
@@ -68,7 +74,7 @@ class OwnWrites:
         except Exception as error:
             self._end(context, failure(request, error))
             return
-        context.parameters = dict(parameters)
+        context.parameters, context.trigger = dict(parameters), trigger
         self._writer.submit([context], admitted=True)
 
     def terminate(self, then: Then) -> None:

@@ -594,6 +594,8 @@ class Replica:
         first: dict[str, Any] = {"ids": self.databases.branch_ids()}
         if self.databases.suspended:
             first["suspended"] = sorted(self.databases.suspended)
+        if backlogged := list(self.databases.backlogged):  # a reader may open a graph meanwhile
+            first["backlogged"] = sorted(one.record.number for one in backlogged)
         if self.standby:
             first["standby"] = to_builtins(self.standby)
         return [first, *self.databases.directory.pages()]
@@ -606,6 +608,8 @@ class Replica:
             self.databases.restore(
                 directory, roots, meta.databases[0]["ids"], meta.databases[0].get("suspended", ())
             )
+            backlogged = map(self.databases.get, meta.databases[0].get("backlogged", ()))
+            self.databases.backlogged.update(dict.fromkeys(filter(None, backlogged)))
         else:
             root = opened(roots[0])
             first = structs.replace(

@@ -41,6 +41,7 @@ from rayft.actors.database.state_machine.own_writes import OwnWrites
 from rayft.actors.database.state_machine.reading import Reading
 from rayft.actors.database.state_machine.replica import Replica, Speculation
 from rayft.actors.database.state_machine.restore import Restorer
+from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.actors.raft.messages import Entry, EntryKind, TransferLeadership
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState
 from rayft.graph.errors import CorruptionError, GraphError
@@ -73,6 +74,7 @@ class StateMachine:
         self.writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(replica, executor, self.writer)
         self.expiry = Expiry(replica, executor, self.own_writes, self.writer.long_writes)
+        self._backlogs = TriggerBacklogs(replica, executor, self.own_writes)
         self._restorer = Restorer(replica, executor, self.writer, host)
         self.commands = CommandQueue(replica, executor, self.writer, self._restorer, host)
         self.archiving = LogArchiving(replica, executor, self.writer, host)
@@ -250,6 +252,7 @@ class StateMachine:
         self._restorer.turn()
         self.commands.turn()
         self.expiry.turn()
+        self._backlogs.turn()
         return self.writer.turn()
 
     def sweep(self, now: float) -> None:

@@ -61,6 +61,8 @@ def users_change(
     added = {privilege.action for role in decided.roles for privilege in role.added}
     if PrivilegeAction.TTL_MANAGEMENT in added:
         formats.require(formats.TIME_TO_LIVE, replica.format, "The privilege TTL MANAGEMENT")
+    if PrivilegeAction.TRIGGER in added:
+        formats.require(formats.TRIGGERS, replica.format, "The privilege TRIGGER")
     if is_dry_run:
         return b""
     return log_commands.encode_users(UsersChanged(decided, transaction_id(context)))

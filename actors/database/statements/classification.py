@@ -7,11 +7,13 @@ unless they begin a command. Only queries are remembered, since commands may hol
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto
 from itertools import pairwise
-from typing import Final
+from typing import Any, Final
 
+from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.statements.rules import PROCEDURE_RULES, RULES, Rule
 from rayft.actors.database.statements.use_clauses import UseClauses, find_use_clauses, without_use
 from rayft.graph.cypher.parser.commands.grammar import opening
@@ -21,6 +23,7 @@ from rayft.graph.cypher.syntax import (
     CallProcedure,
     CallSubquery,
     Mode,
+    Parameter,
     Query,
     Return,
     SchemaCommand,
@@ -28,6 +31,7 @@ from rayft.graph.cypher.syntax import (
     With,
 )
 from rayft.graph.cypher.syntax.commands import Action, Command, TransactionControl
+from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.errors import CypherError, CypherSyntaxError
 
 __all__ = [
@@ -36,6 +40,7 @@ __all__ = [
     "QueryWithTables",
     "TransactionUse",
     "classify",
+    "database_of_triggers",
     "rules_of",
     "runs_on_system",
     "transaction_use",
@@ -52,8 +57,12 @@ _queries: dict[str, UseClauses | None] = {}
 # A text in lower case that lacks this has no SHOW TRANSACTIONS or SHOW DATABASES.
 _MAY_SHOW: Final = re.compile(r"show(?:\s++\w++)?\s*+(?:transaction|database|/[/*])")
 # A query in lower case that lacks this neither changes the schema nor commits by itself.
-_MAY_NEED_ITS_OWN: Final = re.compile(r"index|constraint|ttl|schema|transactions|periodic|\\u")
-_SCHEMA_PROCEDURE: Final = re.compile(r"(apoc\.)?schema\.assert|db\.index\.\w+\.(create|drop)\w*")
+_MAY_NEED_ITS_OWN: Final = re.compile(
+    r"index|constraint|ttl|trigger|schema|transactions|periodic|\\u"
+)
+_SCHEMA_PROCEDURE: Final = re.compile(
+    r"(apoc\.)?schema\.assert|db\.index\.\w+\.(create|drop)\w*|(@\w+ |apoc\.)trigger.*"
+)
 
 
 class TransactionUse(Enum):
@@ -127,6 +136,29 @@ def runs_on_system(text: str) -> bool:
         or start.procedure.startswith("dbms.")
         or start.procedure in ("db.ping", "mg.procedures")
     )
+
+
+def database_of_triggers(text: str, parameters: Callable[[], Mapping[str, Any]]) -> str:
+    """The database that a statement names in its first call of ``apoc.trigger``; empty for none.
+
+    Neo4j wants such calls in the database ``system``, and here they run where the triggers are.
+    """
+    if "apoc.trigger." not in text or len(text) > COMMAND_CHARS_MAX:
+        return ""
+    try:
+        nodes = all_nodes(parse(text))
+    except CypherError:
+        return DEFAULT_DATABASE  # which reports the mistake
+    for node in nodes:
+        if isinstance(node, CallProcedure) and node.name.startswith("apoc.trigger."):
+            first = node.arguments[0] if node.arguments else None
+            name = (
+                parameters().get(first.name)
+                if isinstance(first, Parameter)
+                else getattr(first, "value", "")
+            )
+            return name if isinstance(name, str) else ""
+    return ""
 
 
 def transaction_use(text: str) -> TransactionUse:

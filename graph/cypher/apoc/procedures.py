@@ -17,6 +17,7 @@ from rayft.graph.cypher.apoc.searching import SEARCHING
 from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.procedures.procedures import Call, Procedures
 from rayft.graph.cypher.procedures.schema_show import signature
+from rayft.graph.cypher.triggers.procedures import APOC_TRIGGERS
 
 __all__ = ["APOC_PROCEDURES", "APOC_SPACES"]
 
@@ -54,6 +55,7 @@ APOC_SPACES = (
     REFACTORING,
     SCHEMA,
     SEARCHING,
+    APOC_TRIGGERS,
     _HELP,
 )
 APOC_PROCEDURES: Procedures = {

@@ -314,6 +314,10 @@ class HasLabelsNode(Compiled):
             return set(self.labels) <= set(context.root.labels_of(value.id))
         if isinstance(value, RelationshipRef):
             return {type_names(np.array([value.id]), context)[0]} == set(self.labels)
+        if isinstance(value, Node | Relationship):  # a virtual one
+            return set(self.labels) <= set(
+                value.labels if isinstance(value, Node) else [value.type]
+            )
         raise CypherTypeError(
             f"Type mismatch: expected a Node or Relationship but was {semantics.type_name(value)}."
         )

@@ -23,7 +23,7 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values import semantics
+from rayft.graph.values import Node, Relationship, semantics
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -128,6 +128,27 @@ class _Relationships:
         return _Relationships(self.types[rows], self.root)
 
 
+class _Virtual:
+    """Entities that are not in the graph, such as the deleted ones that a trigger sees."""
+
+    __slots__ = ("names",)
+
+    def __init__(self, names: list[tuple[str, ...]]) -> None:
+        self.names = names
+
+    def known(self, name: str) -> bool:
+        return True
+
+    def has(self, name: str) -> BoolArray:
+        return np.array([name in names for names in self.names], dtype=np.bool_)
+
+    def any(self) -> BoolArray:
+        return np.array(list(map(bool, self.names)), dtype=np.bool_)
+
+    def take(self, rows: IntArray) -> _Virtual:
+        return _Virtual([self.names[row] for row in rows.tolist()])
+
+
 class MatchesLabelsNode(Compiled):
     """``subject:term``; null where the subject is null."""
 
@@ -146,9 +167,7 @@ class MatchesLabelsNode(Compiled):
         subject = self.subject.evaluate(chunk, context)
         holds = np.zeros(len(subject), dtype=np.bool_)
         valid = np.zeros(len(subject), dtype=np.bool_)
-        for kind, rows, ids in _entities(subject):
-            nodes = kind is Kind.NODE
-            entities = _Nodes(ids, context.root) if nodes else _Relationships.of(ids, context)
+        for rows, entities in _entities(subject, context):
             part = chunk
             if rows is None:
                 rows = slice(None)  # type: ignore[assignment]
@@ -207,19 +226,26 @@ def _has_names(
     return found
 
 
-def _entities(vector: Vector) -> Iterator[tuple[Kind, IntArray | None, IntArray]]:
-    """(kind, rows or all, ids) of the nodes and of the relationships in a column."""
+def _entities(vector: Vector, context: Context) -> Iterator[tuple[IntArray | None, _Entities]]:
+    """The nodes, relationships and virtual entities of a column, with their rows (None: all)."""
+
+    def stored(kind: Kind, ids: IntArray) -> _Entities:
+        return _Nodes(ids, context.root) if kind is Kind.NODE else _Relationships.of(ids, context)
+
     if vector.kind is Kind.NODE or vector.kind is Kind.RELATIONSHIP:
         if vector.valid is None or vector.valid.all():
-            yield vector.kind, None, vector.data
+            yield None, stored(vector.kind, vector.data)
         else:
             rows = np.flatnonzero(vector.valid)
-            yield vector.kind, rows, vector.data[rows]
+            yield rows, stored(vector.kind, vector.data[rows])
         return
     places: dict[type, list[int]] = {NodeRef: [], RelationshipRef: []}
-    values = boxed(vector)
+    values, virtual = boxed(vector), {}
     for row, value in enumerate(values):
         if value is None:
+            continue
+        if isinstance(value, Node | Relationship):
+            virtual[row] = value.labels if isinstance(value, Node) else (value.type,)
             continue
         if type(value) not in places:
             raise CypherTypeError(
@@ -230,4 +256,6 @@ def _entities(vector: Vector) -> Iterator[tuple[Kind, IntArray | None, IntArray]
     for kind, cls in ((Kind.NODE, NodeRef), (Kind.RELATIONSHIP, RelationshipRef)):
         if places[cls]:
             ids = np.array([values[row].id for row in places[cls]], dtype=np.int64)
-            yield kind, np.array(places[cls], dtype=np.int64), ids
+            yield np.array(places[cls], dtype=np.int64), stored(kind, ids)
+    if virtual:
+        yield np.array(list(virtual), dtype=np.int64), _Virtual(list(virtual.values()))

@@ -16,9 +16,10 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.runtime.evaluation import Context, counted
-from rayft.graph.values import Relationship
+from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
+from rayft.graph.values.values import DeletedRelationship
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["FAMILY"]
@@ -86,7 +87,7 @@ def _ids(context: Context, arguments: Sequence[Vector], length: int) -> Vector |
 
 @FAMILY.add("id", 1, vector=_ids)
 def entity_id(value: Any) -> int:
-    if isinstance(value, (NodeRef, RelationshipRef)):
+    if isinstance(value, (NodeRef, RelationshipRef, Node, Relationship)):
         return value.id
     raise wrong_type("id", "a Node or Relationship", value)
 
@@ -105,9 +106,9 @@ def _element_ids(context: Context, arguments: Sequence[Vector], length: int) -> 
 
 @FAMILY.add("elementId", 1, needs_context=True, vector=_element_ids)
 def element_id(context: Context, value: Any) -> str:
-    if isinstance(value, NodeRef):
+    if isinstance(value, NodeRef | Node):
         return node_element_id(context.root.database, value.id)
-    if isinstance(value, RelationshipRef):
+    if isinstance(value, RelationshipRef | Relationship):
         return relationship_element_id(context.root.database, value.id)
     raise wrong_type("elementId", "a Node or Relationship", value)
 
@@ -126,6 +127,8 @@ def _labels(context: Context, arguments: Sequence[Vector], length: int) -> Vecto
 
 @FAMILY.add("labels", 1, needs_context=True, vector=_labels)
 def labels(context: Context, value: Any) -> list[str]:
+    if isinstance(value, Node):  # a virtual one
+        return list(value.labels)
     if not isinstance(value, NodeRef):
         raise wrong_type("labels", "a Node", value)
     found = list(context.root.labels_of(value.id))
@@ -259,7 +262,9 @@ def _ends(context: Context, ids: IntArray, end: int) -> IntArray:
     return nodes
 
 
-def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef:
+def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef | Node:
+    if isinstance(value, DeletedRelationship) and (gone := value.ends[end]) is not None:
+        return gone
     if isinstance(value, Relationship) and min(value.start, value.end) >= 0:  # a virtual one
         return NodeRef((value.start, value.end)[end])
     if not isinstance(value, RelationshipRef):
@@ -273,14 +278,14 @@ def _end_of(context: Context, value: Any, end: int, name: str) -> NodeRef:
 @FAMILY.add(
     "startNode", 1, needs_context=True, vector=lambda context, args, n: _end(args, n, context, 0)
 )
-def start_node(context: Context, value: Any) -> NodeRef:
+def start_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 0, "startNode")
 
 
 @FAMILY.add(
     "endNode", 1, needs_context=True, vector=lambda context, args, n: _end(args, n, context, 1)
 )
-def end_node(context: Context, value: Any) -> NodeRef:
+def end_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 1, "endNode")
 
 

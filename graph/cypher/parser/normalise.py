@@ -96,15 +96,13 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
 
     The first part is the key under which a plan may be cached, and can be parsed in place of
     ``text``: ``parse(key)`` with the literals as parameters means what ``parse(text)`` means, and
-    so for ``analyse`` if it is given the literals.
-    Never raises; a text that cannot be read comes back unchanged.
+    so for ``analyse`` if it is given the literals. A text that cannot be read comes back unchanged.
     """
     if len(text) > TEXT_CHARS_MAX:
         return text, {}
     literals: dict[str, Any] = {}
     pieces: list[str] = []
-    copied = 0  # how much of the text is in the pieces
-    copied_before = 0  # the same before the last literal was lifted
+    copied = copied_before = 0  # how much of the text is in the pieces; before the last literal
     lifts = narrow = called = False
     depth = 0
     floor = 0  # the depth at which clauses stand: they may stand in CALL { }
@@ -114,6 +112,8 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
         group = match.lastgroup
         if group == "word":
             before_word, before = before, _word(match["word"].upper(), before)
+            if before == "TRIGGER" and before_word == "CREATE":
+                return text, {}  # a trigger stores its statement as it was written
             if depth == floor and _begins_part(before_word, before, text, match.end()):
                 called = before == "CALL"
                 lifts = _LIFTS_AFTER[before] and not (narrow and before == "WHERE")

@@ -39,6 +39,7 @@ from rayft.graph.cypher.parser.schema import read_schema_command
 from rayft.graph.cypher.parser.search import as_one_clause, read_search
 from rayft.graph.cypher.parser.sequences import as_clauses, before_next, chosen, part_of
 from rayft.graph.cypher.parser.show import read_show_clause
+from rayft.graph.cypher.parser.triggers import read_trigger_command
 from rayft.graph.cypher.parser.ttl import read_ttl_command
 from rayft.graph.cypher.parser.vector_writes import read_vector_write
 from rayft.graph.cypher.syntax import (
@@ -119,6 +120,7 @@ class Parser(ExpressionParser):
             self.options()
         statement = (
             read_command(self, mode)
+            or read_trigger_command(self, mode)
             or read_schema_command(self, mode)
             or read_ttl_command(self, mode)
             or self._with_directives(mode)

@@ -28,6 +28,7 @@ from rayft.graph.cypher.procedures.show_functions import (
 from rayft.graph.cypher.procedures.tool_procedures import CONFIGURATION, schema_info
 from rayft.graph.cypher.procedures.ttl_commands import SHOW_TTL, TTL_COLUMNS
 from rayft.graph.cypher.syntax import server_tables
+from rayft.graph.cypher.triggers import procedures as triggers
 from rayft.graph.rights import Right
 from rayft.graph.storage.base.nested_values import dotted, path_keys
 from rayft.graph.storage.index.entries import Index
@@ -142,8 +143,8 @@ SHOW_COLUMNS: dict[str, tuple[str, ...]] = {
         "isDeprecated",
     ),
     "config": ("name", "default_value", "current_value", "description"),
-    "triggers": ("trigger name", "statement", "event type", "phase", "owner"),
     "ttl": TTL_COLUMNS,
+    "triggers": triggers.COLUMNS,
     "schema info": ("schema",),
     "node labels": ("node labels",),
     "edge types": ("edge types",),
@@ -204,7 +205,6 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
             for name, value, text in CONFIGURATION
         ],
         "config": lambda root: [(name, value, value, text) for name, value, text in CONFIGURATION],
-        "triggers": lambda root: (),
         "node labels": lambda root: [(label,) for label in sorted(root.labels())],
         "edge types": lambda root: [(name,) for name in sorted(root.types())],
     }
@@ -217,6 +217,9 @@ def show_procedures(procedures: Procedures) -> dict[str, Procedure]:
             return SHOW_TTL
         if what == "dump":
             return Procedure("@show dump", (), (("QUERY", "string"),), compute=_dump)
+        if what == "triggers":
+            outputs = tuple((column, "any") for column in columns)
+            return Procedure("@show triggers", (), outputs, rows=triggers.shown_rows)
 
         def run(root: GraphReads, arguments: tuple[Any, ...]) -> Iterable[Row]:
             found = rows[what](root)
@@ -287,7 +290,7 @@ def _dump(call: Call, arguments: Row) -> Iterator[Chunk]:
         if index.info.constraint is None:
             kind = index.info.kind.upper()
             schema.append(_create_index(index.info, kind))
-    return dump_database(call, schema)
+    return dump_database(call, [*schema, *triggers.dumped(call)])
 
 
 _LISTING = Procedure(

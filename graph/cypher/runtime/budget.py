@@ -79,6 +79,8 @@ class Caller(NamedTuple):
     states: Callable[[], Iterator[tuple[Any, ...]]] | None = None
     identity: str = ""  # what stands for the user as an owner, if that is not the name
     name_of: Callable[[str], str] = str  # gives the present name of an owner
+    has_token: bool = False  # the user has logged on with one, and is not stored
+    aliases: tuple[str, ...] = ()  # the other names of the database
 
 
 class QueryLimits(Struct, eq=False):

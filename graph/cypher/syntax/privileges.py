@@ -84,6 +84,7 @@ class PrivilegeAction(StrEnum):
     BACKUP = "backup"
     BRANCH = "branch"
     TTL_MANAGEMENT = "ttl"
+    TRIGGER = "trigger"
 
     LOAD = "load"
 
@@ -225,8 +226,9 @@ DEFINITIONS: Final[Mapping[PrivilegeAction, Definition]] = {
     _P.READ_CHANGES: _database("READ CHANGES"),
     _P.BACKUP: _database("BACKUP"),
     _P.BRANCH: _database("BRANCH"),
-    # It deletes data, so it is not among ALL DATABASE PRIVILEGES, which do not allow that.
+    # These two write data, so they are not among ALL DATABASE PRIVILEGES, which do not allow that.
     _P.TTL_MANAGEMENT: _database("TTL MANAGEMENT", _P.ALL_DBMS, "TTL"),
+    _P.TRIGGER: _database("TRIGGER", _P.ALL_DBMS, "TRIGGERS"),
     _P.LOAD: Definition(Scope.DATA, "LOAD"),
     _P.ALL_DBMS: _dbms("ALL DBMS PRIVILEGES", None, "ALL [PRIVILEGES]"),
     _P.ROLE_MANAGEMENT: _dbms("ROLE MANAGEMENT"),

@@ -21,6 +21,7 @@ __all__ = [
     "PATTERNS",
     "UPDATING",
     "aggregates",
+    "all_nodes",
     "children",
     "concludes",
     "conjuncts",
@@ -122,6 +123,18 @@ def _expressions(value: Any) -> Iterator[Expression]:
     elif isinstance(value, _PATTERNS):
         for name in _fields(type(value)):
             yield from _expressions(getattr(value, name))
+
+
+def all_nodes(trees: Any) -> Iterator[Any]:
+    """All nodes of a syntax tree, or of a tuple of them, parents first. Clauses are nodes, too."""
+    stack: list[Any] = [trees]
+    while stack:
+        node = stack.pop()
+        if isinstance(node, tuple | list | frozenset):
+            stack.extend(node)
+        elif dataclasses.is_dataclass(node):
+            yield node
+            stack.extend(getattr(node, one.name) for one in dataclasses.fields(node))
 
 
 def children(expression: Expression) -> Iterator[Expression]:

@@ -163,6 +163,7 @@ def restore_a_copy(life: Life) -> None:
         dict(original.graph),
         keeps_past=original.keeps_past,
         has_quota=original.has_quota,
+        has_triggers=original.has_triggers,
         readers=deepcopy(original.readers),
     )
 

@@ -56,6 +56,11 @@ _STORAGE = {
     "long_queries": ("rayft_long_queries", "Long queries that share the processor"),
     "waiting_queries": ("rayft_waiting_queries", "Queries that wait for their turn"),
     "waiting_writes": ("rayft_waiting_writes", "Writes that wait to be executed"),
+    "trigger_backlog": ("rayft_trigger_backlog", "Runs of triggers that wait after their commits"),
+    "trigger_failures": (
+        "rayft_trigger_failures",
+        "Runs of triggers that have failed on this server since it started",
+    ),
     "readers": ("rayft_readers", "Reader processes that take reads"),
     "reader_memory": ("rayft_reader_memory_bytes", "Memory of the server's readers"),
     "reader_queries": ("rayft_reader_queries", "Queries that run in readers"),

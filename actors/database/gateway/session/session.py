@@ -15,7 +15,7 @@ travels with the transaction's first statement. ``databases.py`` says in which d
 from __future__ import annotations
 
 from collections.abc import Callable, Generator
-from functools import lru_cache
+from functools import lru_cache, partial
 from typing import Any
 
 from rayft.actors.base import limits
@@ -50,7 +50,12 @@ from rayft.actors.database.gateway.session.transaction import Result, Transactio
 from rayft.actors.database.rpc.dialects import DIALECTS, dialect_number
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Cancel, Request, Statement
-from rayft.actors.database.statements.classification import classify, runs_on_system, use_clauses
+from rayft.actors.database.statements.classification import (
+    classify,
+    database_of_triggers,
+    runs_on_system,
+    use_clauses,
+)
 from rayft.actors.database.statements.transaction_rows import connection_name
 from rayft.actors.database.statements.use_clauses import UseClauses
 from rayft.bolt import messages as bolt
@@ -58,7 +63,7 @@ from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
 from rayft.bolt.errors import RemoteProtocolError
 from rayft.bolt.notifications import chosen
-from rayft.bolt.records import encode_message
+from rayft.bolt.records import decode_parameters, encode_message
 from rayft.bolt.states import INTERRUPTIBLE
 from rayft.graph.cypher.syntax.commands import (
     BackupDatabase,
@@ -395,6 +400,9 @@ class Session:
         is_part = begin.autocommit and options.PART in (extra.get("tx_metadata") or ())
         if use := use_clauses(statement.query):
             database, statement.query = (yield from self._used_database(use, is_part)), use.text
+        if database == SYSTEM_DATABASE:
+            given = partial(decode_parameters, statement.parameters, DIALECTS[statement.dialect])
+            database = requested_name(database_of_triggers(statement.query, given)) or database
         self._reached = database
         if database == SYSTEM_DATABASE and not runs_on_system(statement.query):
             raise RequestFailed(codes.UNSUPPORTED_COMMAND, error_texts.NO_GRAPH)

@@ -6,20 +6,24 @@ Nothing here changes the head, except through ``Pipeline.commit``.
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, transaction_gone
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.projections import changes_only_catalog
+from rayft.actors.database.execution.scheduler import Overran
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.database.state_machine.commit.cdc import ChangeStream
 from rayft.actors.database.state_machine.commit.entry import DraftEntry, done
 from rayft.actors.database.state_machine.commit.idempotency import is_repeated, settle
 from rayft.actors.database.state_machine.commit.long_writes import LongWrite, LongWrites
 from rayft.actors.database.state_machine.commit.pipeline import Held, Locked, Part, Pipeline, Write
+from rayft.actors.database.state_machine.commit.triggers import TriggerFailed
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.engine import Result
 from rayft.graph.errors import (
@@ -37,10 +41,6 @@ __all__ = ["Intake"]
 SCHEMA_ATTEMPTS_MAX = 3
 # A transaction whose COMMIT conflicts moves to a newer state so often, and takes its locks again.
 COMMIT_REFRESHES_MAX = 3
-
-
-class _OverranError(Exception):
-    """A statement was stopped because it takes long, but a procedure has caught the error."""
 
 
 @dataclass(slots=True)
@@ -77,6 +77,7 @@ class Intake:
         key = transaction.idempotency_key if transaction is not None else b""
         if self._statements and (
             type(request) is not Begin
+            or context.trigger
             or (key and any(key == c.request_as(Begin).idempotency_key for c in self._statements))
         ):
             self._run_statements()  # what comes now may depend on their outcome
@@ -94,7 +95,9 @@ class Intake:
             database.check_writable()
             self.changes.check_writable(database)
         long_writes = self.long_writes
-        if not transaction.autocommit:
+        if context.trigger:
+            self._work_off(context, transaction, finished)
+        elif not transaction.autocommit:
             if finished is None and long_writes.is_long_commit(transaction):
                 long_writes.add(context)
             else:
@@ -111,7 +114,10 @@ class Intake:
     def _run_statements(self) -> None:
         """Run the statements that have gathered: together, or one by one if that is undone."""
         contexts, self._statements = self._statements, []
-        if len(contexts) > 1 and not self.changes.captures(self.pipeline.database):
+        database = self.pipeline.database
+        if len(contexts) > 1 and not (
+            self.changes.captures(database) or database.head.triggers.active
+        ):
             try:
                 self._run(contexts)
             except Exception:  # noqa: S110  # the statement that has caused it meets it again
@@ -125,28 +131,37 @@ class Intake:
                 self._locked[context] = locked.keys
             except Held:
                 self.long_writes.hold(context)
-            except _OverranError:
+            except Overran:
                 self.long_writes.add(context)
             except Exception as error:
-                self.entry.fail(context, error)
+                self._fail(context, error)
 
     def _run(self, contexts: list[RequestContext]) -> None:
         database = self.pipeline.database
         results: list[Result | GraphError | None] = []  # None for one that takes long
+        triggers = database.head.triggers
 
         def execute(write: Write) -> None:
             outcome, overran = self.executor.run_on_head(contexts)
             for context, result in zip(contexts, outcome.results, strict=True):
                 if context.transaction in overran and not isinstance(result, GraphError):
-                    raise _OverranError
+                    raise Overran  # a procedure has caught the error that was to stop it
                 results.append(None if context.transaction in overran else result)
                 if context.transaction is not None and context.transaction.has_outside_effects:
                     write.waits_for_locks = False  # after a wait it would run again
             write.parts = [Part.of(write_set, database.view()) for _, write_set in outcome.writes]
             write.applied = outcome.root
+            if len(contexts) > 1 and outcome.root.triggers is not triggers:
+                raise Held  # they run one by one, so that a new trigger fires for the later ones
 
         self.pipeline.commit(
-            Write(contexts[0], execute=execute, waits_for_long_writes=True, waits_for_locks=True)
+            Write(
+                contexts[0],
+                execute=execute,
+                waits_for_long_writes=True,
+                waits_for_locks=True,
+                fires_triggers=True,
+            )
         )
         for context, result in zip(contexts, results, strict=True):
             if result is None:
@@ -176,7 +191,7 @@ class Intake:
                 assert result is not None, "it has no error"
                 self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
         except Exception as error:
-            self.entry.fail(context, error)
+            self._fail(context, error)
 
     def _take_over(self, write: LongWrite, snapshot: int | None) -> bool:
         """Hand in a long write, or raise its error. Returns False if it is to run again."""
@@ -193,7 +208,9 @@ class Intake:
         part = Part(attempt.write_set, attempt.keys, attempt.unique, attempt.encoded)
         # A conflict may be the cause of the error, and is then reported in its place.
         fail = None if attempt.error is None else partial(_raise, attempt.error)
-        self.pipeline.commit(Write(write.context, [part], root, fail, snapshot))
+        self.pipeline.commit(
+            Write(write.context, [part], root, fail, snapshot, own_keys=attempt.own_keys)
+        )
         return True
 
     # ----------------------------------------------------------------- explicit transactions
@@ -209,13 +226,15 @@ class Intake:
                 return
         except Held:
             self.long_writes.hold(context)
+        except Overran:
+            self.long_writes.add(context)
         except (RequiredPropertyError, ConnectedNodeError) as error:
             # Its own doing: a relationship that another one has attached meanwhile is a conflict.
             self.entry.fail(context, error)
         except (ConflictError, ConstraintError) as error:
             self._overtaken(context, transaction, error)
         except Exception as error:
-            self.entry.fail(context, error)
+            self._fail(context, error)
         else:
             self.entry.succeed(done(context))
 
@@ -231,7 +250,9 @@ class Intake:
                 recording.move_to(database.head.fork())
         write_set = recording.work.write_set
         parts = () if write_set.empty else (Part(write_set, *recording.written.joined()),)
-        return Write(context, parts, snapshot=snapshot, waits_for_long_writes=True)
+        return Write(
+            context, parts, snapshot=snapshot, waits_for_long_writes=True, fires_triggers=True
+        )
 
     def _overtaken(
         self, context: RequestContext, transaction: OpenTransaction, error: GraphError
@@ -254,6 +275,59 @@ class Intake:
                 "transaction was done; run it again."
             )
         self.entry.fail(context, error)
+
+    # ----------------------------------------------------------------- triggers
+
+    def _work_off(
+        self, context: RequestContext, transaction: OpenTransaction, finished: LongWrite | None
+    ) -> None:
+        """Run the due firings of a trigger's backlog, each as a transaction of its own."""
+        database, firer, clock = (
+            context.database,
+            self.long_writes.firer,
+            self.executor.runtime.clock,
+        )
+
+        def execute(write: Write) -> None:
+            with firer.on_head(transaction) as supervision:
+                write_set = firer.run_backlog(context, database.head, supervision)
+            write.parts, write.applied = [Part.of(write_set, database.view())], database.head
+
+        has_begun, end = False, clock() + limits.TRIGGER_BATCH_SECONDS
+        while finished is not None or (firer.is_due(context) and not (has_begun and clock() > end)):
+            try:
+                if finished is None:
+                    self.pipeline.commit(
+                        Write(context, execute=execute, waits_for_long_writes=True)
+                    )
+                else:
+                    self._take_over(finished, None)
+            except (Held, Overran) as wait:
+                if has_begun:  # what it has done is committed first
+                    break
+                (self.long_writes.hold if type(wait) is Held else self.long_writes.add)(context)
+                return
+            except Exception as error:
+                if not self._note_failure(context, firer.backlog_failure(context, error)):
+                    self.entry.fail(context, error)
+                    return
+            has_begun, finished = True, None
+        result = Result((), iter(()), "w", None)
+        self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
+
+    def _fail(self, context: RequestContext, error: Exception) -> None:
+        self._note_failure(context, error)
+        self.entry.fail(context, error)
+
+    def _note_failure(self, context: RequestContext, error: Exception) -> bool:
+        """Enter a trigger's failure for SHOW TRIGGERS. Returns whether a firing was given up."""
+        if not isinstance(error, TriggerFailed):
+            return False
+        self.long_writes.firer.failures += 1
+        with suppress(GraphError):  # such as on a full disk
+            self.pipeline.commit(Write(context, [Part(error.record, set(), set())]))
+            return error.gives_up
+        return False
 
     # ----------------------------------------------------------------- the change log
 

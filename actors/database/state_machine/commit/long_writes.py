@@ -32,6 +32,7 @@ from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import timed_out
 from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, with_added_keys
 from rayft.graph.engine import Result, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.gds.writing import is_blind, without_deleted_nodes
@@ -71,6 +72,7 @@ class Attempt:
     encoded: bytes = b""
     keys: ConflictKeys = field(default_factory=set)
     unique: ConflictKeys = field(default_factory=set)
+    own_keys: ConflictKeys | None = None  # ``keys`` without those of its triggers
     branch: Branch | None = None
     disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
 
@@ -126,6 +128,7 @@ class LongWrites:
     def __init__(self, executor: Executor, submit: Callable[[Task], None]) -> None:
         self._executor = executor
         self._submit = submit
+        self.firer = Firer(executor)
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
         self.processor_seconds = 0.0  # of all that have run without an error
@@ -165,16 +168,14 @@ class LongWrites:
 
     def add(self, context: RequestContext, attempts: int = 0) -> None:
         """Queue a statement or a COMMIT as a long write. None of it may be on the head."""
-        transaction, prepared = context.transaction, context.prepared
+        transaction = context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.stage = Stage.WAITING
-        # What a transaction has read does not matter at its COMMIT, which looks for conflicts.
-        read_set = ReadSet() if prepared is None else read_set_of(prepared)
-        self.writes.append(LongWrite(context, transaction, read_set, None, attempts))
+        self.writes.append(LongWrite(context, transaction, _own_read_set(context), None, attempts))
 
     def _remember(self, context: RequestContext, seconds: float) -> None:
         """Record whether a plan's run took long, so that its next statement skips the trial."""
-        if context.prepared is not None:
+        if context.prepared is not None and not context.trigger:
             self._was_long.pop(_plan_key(context), None)
             if seconds > limits.TRIAL_SECONDS:
                 self._was_long[_plan_key(context)] = context.request.size
@@ -227,6 +228,10 @@ class LongWrites:
             ):
                 attempt = write.attempt = Attempt(write.context.database.head.fork())
                 write.attempts += 1
+                if attempt.start.triggers.by_name:
+                    write.read_set = self.firer.read_set(
+                        write.context, _own_read_set(write.context)
+                    )
                 write.transaction.stage = Stage.RUNNING
                 self._executor.scheduler.long(partial(self._run, write, attempt), write.context)
             older.append(write)
@@ -237,7 +242,7 @@ class LongWrites:
         runtime = self._executor.runtime
         started, cpu = runtime.clock(), runtime.thread_time()
         try:
-            root = self._execute(write, attempt)
+            root = self._execute_with_triggers(write, attempt)
             if not attempt.write_set.empty:
                 attempt.encoded = encode(attempt.write_set)
                 attempt.work = inf if attempt.write_set.has_schema else _work(attempt.write_set)
@@ -254,6 +259,23 @@ class LongWrites:
         context.run_seconds += runtime.clock() - started
         self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
 
+    def _execute_with_triggers(self, write: LongWrite, attempt: Attempt) -> Root:
+        context, start = write.context, attempt.start
+        supervision = Supervision(partial(_is_to_stop, write, attempt))
+        if context.trigger:
+            root, own = start.fork(), attempt.write_set
+            attempt.write_set = self.firer.run_backlog(context, root, supervision)
+        else:
+            root, own = self._execute(write, attempt), attempt.write_set
+            if not start.triggers.active:
+                return root
+            attempt.write_set = self.firer.fire(
+                context, start.triggers, start, root, own, supervision
+            )
+        attempt.own_keys, keys = attempt.keys, (attempt.keys, attempt.unique)
+        attempt.keys, attempt.unique = with_added_keys(keys, own, attempt.write_set, start)
+        return root
+
     def _execute(self, write: LongWrite, attempt: Attempt) -> Root:
         context, transaction, executor = write.context, write.transaction, self._executor
         root, recording = attempt.start.fork(), transaction.recording
@@ -264,9 +286,7 @@ class LongWrites:
             attempt.keys, attempt.unique = recording.written.joined()
             root.apply(attempt.write_set)
             return root
-        query_limits = executor.limits_of(
-            transaction, lambda: transaction.should_stop() or write.attempt is not attempt
-        )
+        query_limits = executor.limits_of(transaction, partial(_is_to_stop, write, attempt))
         outcome = run_batch(
             context.database.engine,
             root,
@@ -339,6 +359,16 @@ class LongWrites:
                 write.attempt = None  # which stops its thread
         self.held = [context for context in self.held if context not in contexts]
         self.writes = [write for write in self.writes if write.context not in contexts]
+
+
+def _own_read_set(context: RequestContext) -> ReadSet:
+    """What a transaction has read does not matter at its COMMIT, which looks for conflicts."""
+    prepared = context.prepared
+    return ReadSet() if prepared is None or context.trigger else read_set_of(prepared)
+
+
+def _is_to_stop(write: LongWrite, attempt: Attempt) -> bool:
+    return write.transaction.should_stop() or write.attempt is not attempt
 
 
 def _is_large(database: Database) -> bool:

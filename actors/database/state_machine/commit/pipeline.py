@@ -27,12 +27,14 @@ from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.state_machine.commit.cdc import ChangeStream
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
+from rayft.actors.database.state_machine.commit.triggers import needs_earlier_graph, with_added_keys
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.graph.errors import LimitError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.triggers import NO_TRIGGERS, Triggers
 from rayft.graph.storage.ttl import writes_schedule
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
@@ -77,6 +79,10 @@ class Write(Struct):
     waits_for_long_writes: bool = False
     # Otherwise, the transactions that hold locks on its keys find a conflict at their COMMIT.
     waits_for_locks: bool = False
+    # It is one transaction of its author, whose triggers have yet to fire.
+    fires_triggers: bool = False
+    # The keys that count for conflicts with ``snapshot``, if its triggers have added others.
+    own_keys: ConflictKeys | None = None
 
 
 class Held(Exception):  # no error: the write is handed in again
@@ -113,11 +119,14 @@ class Pipeline:
         self._saved = 0
 
     def commit(self, write: Write) -> None:
-        """Enter a write, or raise ``GraphError``, ``Held`` or ``Locked`` and change nothing."""
+        """Enter a write, or raise ``GraphError``, or what says to wait, and change nothing."""
         self._check_conflicts(write)
         names_bytes = catalog_bytes(self.database.head)
+        is_large = write.applied is not None and write.execute is None
+        triggers = self.database.head.triggers if write.fires_triggers else NO_TRIGGERS
         try:
-            before = self._execute(write)
+            before = self._execute(write, triggers)
+            self._fire_triggers(write, triggers, before)
             self._check_long_writes(write)
             for part in write.parts:
                 self._capture(write, part, before)
@@ -131,7 +140,7 @@ class Pipeline:
             self._undo()
             raise
         self.entered += write.parts
-        if write.applied is not None and write.execute is None:  # too large to apply again
+        if is_large:  # too much to apply again
             self._save()
 
     # ----------------------------------------------------------------- the steps, in their order
@@ -139,23 +148,39 @@ class Pipeline:
     def _check_conflicts(self, write: Write) -> None:
         if write.snapshot is not None:
             for part in write.parts:
-                if self.database.conflicts.conflict(write.snapshot, part.entities):
+                keys = part.entities if write.own_keys is None else write.own_keys
+                if self.database.conflicts.conflict(write.snapshot, keys):
                     raise write_conflict()
 
-    def _execute(self, write: Write) -> Root | None:
-        """Run a write's statements. If its changes are captured, return the graph before it."""
+    def _execute(self, write: Write, triggers: Triggers) -> Root | None:
+        """Run a write's statements. Return the graph before it, if a later step needs that."""
         head = self.database.head
         captures = write.author is not None and self._changes.captures(self.database)
-        before = head if captures else None
-        if write.execute is not None:
+        before = head if captures or (triggers.active and needs_earlier_graph(triggers)) else None
+        if write.execute is not None or triggers.active:
             before = before and before.fork()
+        if write.execute is not None:
             write.execute(write)
             # Also without parts: a statement that has failed half-way has spoilt the old root.
             self.database.head = write.applied or head
-            assert before is None or len(write.parts) <= 1, "captured statements run one by one"
+            assert before is None or len(write.parts) <= 1, "such statements run one by one"
         elif captures and len(write.parts) > 1:
             write.applied = None  # each part needs the state before it
         return before
+
+    def _fire_triggers(self, write: Write, triggers: Triggers, before: Root | None) -> None:
+        """Apply a transaction's one part, and add to it what ``triggers`` do."""
+        database, author, firer = self.database, write.author, self._long_writes.firer
+        for part in write.parts if triggers.active else ():
+            assert author is not None and author.transaction is not None, "it is a transaction"
+            own, head = part.write_set, database.head
+            if write.applied is None:
+                head.apply(own)
+                write.applied = head
+            with firer.on_head(author.transaction) as supervision:
+                part.write_set = firer.fire(author, triggers, before, head, own, supervision)
+            keys = part.entities, part.unique
+            part.entities, part.unique = with_added_keys(keys, own, part.write_set, database.view())
 
     def _check_long_writes(self, write: Write) -> None:
         if write.waits_for_long_writes and self._long_writes.writes:
@@ -164,13 +189,15 @@ class Pipeline:
                     raise Held
 
     def _capture(self, write: Write, part: Part, before: Root | None) -> None:
-        if before is not None and write.author is not None:
+        if before is not None and write.author and self._changes.captures(self.database):
             self._changes.capture(before, part.write_set, write.author)
             part.encoded = b""
 
     def _encode(self, write: Write, part: Part) -> None:
         if self._replica.format < formats.TIME_TO_LIVE and writes_schedule(part.write_set):
             formats.require(formats.TIME_TO_LIVE, self._replica.format, "Time to live")
+        if self._replica.format < formats.TRIGGERS and part.write_set.triggers:
+            formats.require(formats.TRIGGERS, self._replica.format, "Triggers")
         if not part.encoded and self._replica.format >= _PACKED_SINCE:
             part.encoded = pack(part.write_set) or b""
         part.encoded = part.encoded or encode(part.write_set)

@@ -201,6 +201,11 @@ class Branching:
         if isinstance(change, MergeBranch):
             parent.check_writable()
         replica.take_lead(branch)
+        if isinstance(change, MergeBranch) and branch.head.triggers.backlog_count:
+            raise ConflictError(
+                f"Triggers have yet to run in '{branch.name}', and a merge would leave out their "
+                "writes. Nothing was done; try again. SHOW TRIGGERS shows the backlog there."
+            )
         restrictions = self._executor.guard.restrictions(context.request, parent.record)
         premises = branch, branch.version, replica.exchange_count, restrictions
         attempts = 0

@@ -96,11 +96,6 @@ FOREIGN_FORMS: Final = (
         "SHOW [NEXT] SNAPSHOT|SNAPSHOTS",
     ),
     *_refused(
-        "There are no triggers. A program can follow each change with db.cdc.query, or in Python "
-        "with db.changes().",
-        "CREATE|DROP TRIGGER",
-    ),
-    *_refused(
         "There are no streams. A program that reads the messages can write them with UNWIND $rows "
         "AS row CREATE ...",
         "CREATE KAFKA|PULSAR|FILE STREAM",

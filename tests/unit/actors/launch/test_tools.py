@@ -106,7 +106,7 @@ def test_what_tools_ask(driver: neo4j.Driver, query: str, columns: str) -> None:
         ("CALL dbms.licenseAgreementDetails()", "Neo.ClientError.Procedure.ProcedureNotFound"),
         ("STORAGE MODE IN_MEMORY_ANALYTICAL", "Neo.ClientError.Statement.ArgumentError"),
         ("SHOW SERVERS YIELD nothing", "Neo.ClientError.Statement.SyntaxError"),
-        ("CREATE TRIGGER t ON CREATE EXECUTE RETURN 1", "Neo.ClientError.Statement.ArgumentError"),
+        ("CREATE ENUM Status VALUES {Good, Bad}", "Neo.ClientError.Statement.ArgumentError"),
         (
             "CREATE COMPOSITE DATABASE x IF NOT EXISTS",
             "Neo.ClientError.Statement.UnsupportedAdministrationCommand",

@@ -93,6 +93,9 @@ def test_the_head_equals_the_replayed_log(
     bench, numbers = Branches(), count()
     bench.do("one", "CREATE CONSTRAINT FOR (v:Victim) REQUIRE v.id IS UNIQUE")
     bench.do("one", "CREATE (:Hub {n: 0}), ()")
+    if capture == "FULL":
+        seen = "UNWIND createdVertices AS v SET v.seen = true"
+        bench.do("one", f"CREATE TRIGGER t ON CREATE BEFORE COMMIT EXECUTE {seen}")
     bench.answer(bench.request(ChangeLog, change={"mode": capture, "branch": 7}, database="one"))
     if kind.startswith("long"):
         monkeypatch.setattr(limits, "LONG_WRITE_ROWS_MIN", 1)

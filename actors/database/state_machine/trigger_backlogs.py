@@ -1,0 +1,63 @@
+"""Has the leader work off the backlogs of triggers that run after the commit.
+
+Each trigger with a backlog has one write under way (``own_writes.py``), which runs the firings in
+their order, as many as are due. So a slow or failing trigger delays no other one. Nothing is kept
+here that a new leader would need: the backlogs are in the graph.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from rayft.actors.base import limits
+from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.rpc.requests import Begin, Statement
+from rayft.actors.database.state_machine.own_writes import OwnWrites
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.graph.cypher.literals import literal
+from rayft.graph.engine import Result
+from rayft.graph.errors import CorruptionError, GraphError
+
+__all__ = ["TriggerBacklogs"]
+
+
+class TriggerBacklogs:
+    """Starts the writes for backlogs. It belongs to the state machine's thread."""
+
+    def __init__(self, replica: Replica, executor: Executor, own_writes: OwnWrites) -> None:
+        self._replica = replica
+        self._clock = executor.runtime.clock
+        self._own_writes = own_writes
+        self._running: set[tuple[Database, str]] = set()
+        self._resting: dict[tuple[Database, str], float] = {}  # until when, after an error
+
+    def turn(self) -> None:
+        """Start a write for each trigger that has committed firings, and no write under way."""
+        backlogged = self._replica.databases.backlogged
+        if not (backlogged and self._replica.leading_term):
+            return
+        now = self._clock()
+        self._resting = {key: until for key, until in self._resting.items() if until > now}
+        for database in list(backlogged):
+            if database.is_available and not (database.record.read_only or database.is_suspended):
+                self._start(database)
+
+    def _start(self, database: Database) -> None:
+        try:
+            root = database.view()
+        except CorruptionError:  # its repair, or its suspension, is somebody else's work
+            return
+        self._replica.databases.note_backlog(database, root)
+        for name, trigger in () if root.changes.following else root.triggers.by_name.items():
+            key = database, name
+            if trigger.backlog and key not in self._running and key not in self._resting:
+                self._running.add(key)
+                # The text is for SHOW TRANSACTIONS. The pipeline runs the trigger in its place.
+                request = Begin(statement=Statement(f"RETURN {literal(name)} AS trigger"))
+                self._own_writes.start(database, request, {}, partial(self._ended, key), name)
+
+    def _ended(self, key: tuple[Database, str], outcome: Result | GraphError | None) -> None:
+        self._running.remove(key)
+        if not isinstance(outcome, Result):
+            self._resting[key] = self._clock() + limits.TRIGGER_RETRY_SECONDS

@@ -1,0 +1,79 @@
+"""Memgraph's statements about triggers, which become calls (``cypher/triggers/procedures.py``).
+
+::
+
+    CREATE TRIGGER name [SECURITY DEFINER | INVOKER] [ON [() | -->] CREATE | UPDATE | DELETE]
+        BEFORE | AFTER COMMIT EXECUTE query
+    DROP TRIGGER name [IF EXISTS]
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Final
+
+from rayft.graph.cypher.syntax import CallProcedure, Literal, Mode, Query, SingleQuery
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.parser.parser import Parser
+
+__all__ = ["CREATE_TRIGGER", "DROP_TRIGGER", "LIST_TRIGGERS", "read_trigger_command"]
+
+CREATE_TRIGGER: Final = "@create trigger"
+DROP_TRIGGER: Final = "@drop trigger"
+# What a statement demands when it lists triggers. There is no procedure of this name.
+LIST_TRIGGERS: Final = "@list triggers"
+
+
+def read_trigger_command(parser: Parser, mode: Mode) -> Query | None:
+    """Read CREATE TRIGGER or DROP TRIGGER if one is next."""
+    begin = parser.at
+    verb = parser.kinds[begin]
+    if verb not in ("CREATE", "DROP"):
+        return None
+    parser.at += 1
+    if not parser.accept_word("TRIGGER") or parser.kinds[parser.at] == "=":  # a path of that name
+        parser.at = begin
+        return None
+    arguments: list[Any] = [parser.any_name("the name of the trigger")]
+    if verb == "CREATE":
+        arguments += _definition(parser)
+    else:
+        arguments.append(parser.accept_any("IF") and bool(_one_of(parser, "EXISTS")))
+    name = CREATE_TRIGGER if verb == "CREATE" else DROP_TRIGGER
+    call = CallProcedure(name, tuple(map(Literal, arguments)), None, None)
+    return Query((SingleQuery((call,)),), (), mode)
+
+
+def _definition(parser: Parser) -> tuple[str, str, str, bool, bool]:
+    """Read the rest of CREATE TRIGGER, as the first fields of a ``Definition``."""
+    security = _one_of(parser, "DEFINER", "INVOKER") if parser.accept_any("SECURITY") else ""
+    entity = event = ""
+    if parser.accept_any("ON"):
+        entity = _entity(parser)
+        event = _one_of(parser, "CREATE", "UPDATE", "DELETE").lower()
+    phase = _one_of(parser, "BEFORE", "AFTER")
+    _one_of(parser, "COMMIT")
+    _one_of(parser, "EXECUTE")
+    start = parser.starts[parser.at]
+    parser.options()
+    parser.query()
+    statement = parser.tokens.text[start : parser.ends[parser.at - 1]]
+    return statement, entity, event, phase == "AFTER", security == "INVOKER"
+
+
+def _entity(parser: Parser) -> str:
+    if parser.accept("("):
+        parser.expect(")")
+        return "node"
+    if parser.accept("-"):
+        parser.expect("-")
+        parser.expect(">")
+        return "relationship"
+    return ""
+
+
+def _one_of(parser: Parser, *words: str) -> str:
+    for word in words:
+        if parser.accept_any(word):
+            return word
+    return parser.fail(*words)

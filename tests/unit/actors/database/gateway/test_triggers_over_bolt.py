@@ -1,0 +1,313 @@
+"""Triggers as users meet them: with rights, APOC, branches, backups, imports and a standby."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+import pytest
+from bolt_cluster import BoltCluster
+from neo4j.exceptions import ClientError, Forbidden, TransientError
+
+import rayft
+from rayft.actors.base import limits
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.gateway.connections.metrics import Metrics
+from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
+from rayft.actors.tools.backup.standby import cluster as standby_cluster
+from rayft.actors.tools.backup.standby.cluster import StandbyCluster
+from rayft.actors.tools.backup.standby.database import Standby
+from tests.life.site import PASSWORD, Site
+
+AUDIT = "COMMIT EXECUTE UNWIND createdVertices AS v CREATE (:Audit {of: v.id})"
+BEFORE = f"CREATE TRIGGER before ON () CREATE BEFORE {AUDIT}"
+AFTER = f"CREATE TRIGGER after ON () CREATE AFTER {AUDIT}"
+AUDITED = "MATCH (a:Audit) RETURN a.of ORDER BY a.of"
+NAMES = "SHOW TRIGGERS YIELD `trigger name`"
+_numbers = count()
+
+
+class Tenant:
+    """A database of its own on a shared cluster."""
+
+    def __init__(self, site: Site, name: str = "") -> None:
+        self.site, self.name = site, name or f"db{next(_numbers)}"
+        if not name:
+            site.run(f"CREATE DATABASE {self.name}")
+
+    def run(self, *queries: str, user: str = "ada", **parameters: Any) -> list[Any]:
+        """Run statements, let the backlogs be worked off, and return the last one's rows."""
+        with self.site.driver_of(user).session(database=self.name) as session:
+            rows = [session.run(query, parameters).values() for query in queries][-1]
+        self.site.skip(0)
+        return [row[0] if len(row) == 1 else row for row in rows]
+
+    def user(self, *privileges: str) -> str:
+        """Create an editor with further grants and denials."""
+        name = f"user{next(_numbers)}"
+        self.site.run(f"CREATE USER {name} SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
+        self.site.run(f"CREATE ROLE {name}_role")
+        self.site.run(f"GRANT ROLE editor, {name}_role TO {name}")
+        for privilege in privileges:
+            self.site.run(f"{privilege} TO {name}_role")
+        return name
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[Site]:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(passwords, "_LOG_N", 4)
+        with Site(1) as started:
+            yield started
+
+
+@pytest.fixture
+def db(site: Site) -> Tenant:
+    return Tenant(site)
+
+
+def hold_backlogs(patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(TriggerBacklogs, "turn", lambda _: None)
+
+
+# --------------------------------------------------------------------- rights
+
+MAY = "GRANT TRIGGER ON DATABASE *"
+HIDDEN = "DENY TRAVERSE ON GRAPH * NODES Secret", "DENY READ {pin} ON GRAPH *"
+
+
+def test_triggers_need_their_privilege_and_a_view_of_everything(db: Tenant) -> None:
+    editor, manager, blinkered = db.user(), db.user(MAY), db.user(MAY, *HIDDEN)
+    assert db.run("SHOW TRIGGERS", user=editor) == []
+    assert db.run(BEFORE, "SHOW TRIGGERS YIELD owner", user=manager) == [manager]
+    calls = ("list()", "show(null)", "stop(null, 'before')", "start(null, 'before')")
+    calls += ("drop(null, 'before')", "dropAll(null)", "install(null, 'x', 'RETURN 1', {})")
+    inner = "CALL apoc.cypher.doIt('DROP TRIGGER before', {})"
+    for query in (
+        AFTER,
+        "DROP TRIGGER before",
+        NAMES,
+        inner,
+        *(f"CALL apoc.trigger.{c}" for c in calls),
+    ):
+        for user in (editor, blinkered):
+            with pytest.raises(Forbidden, match="TRIGGER"):
+                db.run(query, user=user)
+    assert "TRIGGER" not in str(db.run("DUMP DATABASE", user=editor))
+    assert db.run(NAMES) == ["before"]
+
+
+@pytest.mark.parametrize("phase", ["BEFORE", "AFTER"])
+def test_a_trigger_sees_what_its_user_sees(db: Tenant, phase: str) -> None:
+    seen = (
+        f"{phase} COMMIT EXECUTE UNWIND deletedVertices AS v MATCH (n:Secret|Open) "
+        "WITH v, count(n) AS n CREATE (:Log {by: '%s', seen: [n, size(keys(v))]})"
+    )
+    user = db.user(*HIDDEN)
+    db.run("CREATE (:Secret), (:Open), (:Gone {id: 1, pin: 7})")
+    db.run(f"CREATE TRIGGER definer {seen % 'definer'}")
+    db.run(f"CREATE TRIGGER invoker SECURITY INVOKER {seen % 'invoker'}")
+    db.run("MATCH (n:Gone) DELETE n", user=user)
+    assert db.run("MATCH (l:Log) RETURN l.seen ORDER BY l.by") == [[2, 2], [1, 1]]
+
+
+def test_an_owner_hears_nothing_of_what_has_been_hidden_since(db: Tenant) -> None:
+    owner = db.user(MAY)
+    log = "UNWIND updatedObjects AS o CREATE (:Log {key: o.key, old: o.old})"
+    db.run("CREATE (:Secret {a: 1}), (:Open {a: 2, pin: 3})")
+    db.run(f"CREATE TRIGGER t BEFORE COMMIT EXECUTE {log}", user=owner)
+    for denial in HIDDEN:
+        db.site.run(f"{denial} TO {owner}_role")
+    db.run("MATCH (n) SET n.a = 0, n.pin = 0")
+    assert db.run("MATCH (l:Log) RETURN l.key, l.old") == [["a", 2]]
+    db.site.run(f"DROP USER {owner}")
+    with pytest.raises(ClientError, match="create it again as another user"):
+        db.run("CREATE ()")
+    db.run("DROP TRIGGER t", "CREATE ()")
+
+
+def test_an_error_shows_a_restricted_user_only_what_the_author_has_chosen(db: Tenant) -> None:
+    user = db.user(*HIDDEN)
+    db.run("CREATE (:Secret {pin: 'hunter2'})")
+    db.run(
+        "CREATE TRIGGER t ON CREATE BEFORE COMMIT EXECUTE UNWIND createdVertices AS v "
+        "CALL apoc.util.validate(v:Bad, 'No bad ones', []) MATCH (s:Secret) RETURN date(s.pin)"
+    )
+    with pytest.raises(ClientError, match="No bad ones"):
+        db.run("CREATE (:Bad)", user=user)
+    with pytest.raises(ClientError, match="SHOW TRIGGERS has the reason") as raised:
+        db.run("CREATE ()", user=user)
+    assert "hunter2" not in str(raised.value)
+    assert "hunter2" in db.run("SHOW TRIGGERS YIELD `last error`")[0]
+
+
+def test_an_invoker_gains_no_right_by_a_trigger(db: Tenant) -> None:
+    user = db.user("DENY CREATE ON GRAPH * NODES Audit")
+    db.run(BEFORE)
+    db.run("CREATE ({id: 1})", user=user)
+    db.run(BEFORE.replace("before", "own SECURITY INVOKER"))
+    with pytest.raises(ClientError, match="`own` has failed"):
+        db.run("CREATE ({id: 2})", user=user)
+    assert db.run(AUDITED) == [1]
+
+
+# --------------------------------------------------------------------- APOC and metrics
+
+
+def test_apoc_manages_the_same_triggers_from_the_system_database(db: Tenant) -> None:
+    def call(text: str, **parameters: Any) -> list[Any]:
+        query = f"CALL apoc.trigger.{text} YIELD name, installed, paused RETURN *"
+        return db.site.run(query, db=db.name, **parameters)
+
+    statement = (
+        "UNWIND $assignedNodeProperties.id AS change WITH change.node AS n, change "
+        "WHERE n IN coalesce($assignedLabels.P, []) OR change.old IS NOT NULL "
+        "CREATE (:Audit {of: change.new * $factor})"
+    )
+    install = "install($db, 't', $statement, {phase: 'afterAsync'}, {params: {factor: 10}})"
+    for _ in range(2):
+        assert call(install, statement=statement) == [[True, "t", False]]
+    db.run("CREATE (:P {id: 1}), (:Q {id: 2})", "MATCH (q:Q) SET q.id = 3")
+    assert call("stop($db, 't')") == call("show($db)") == [[True, "t", True]]
+    db.run("CREATE (:P {id: 4})")
+    assert call(f"start('{db.name}', 't')") == [[True, "t", False]]
+    db.run("CREATE (:P {id: 5})")
+    assert db.run("SHOW TRIGGERS YIELD phase") == ["AFTER COMMIT"]
+    assert (call("drop($db, 't')"), call("drop($db, 't')")) == ([[False, "t", False]], [])
+    assert db.run(AUDITED) == [10, 30, 50]
+
+
+def test_the_metrics_count_failures_and_backlogs(
+    db: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def metric(name: str) -> float:
+        text = db.site.wait(Metrics(db.site.routers[1]).text())
+        return next(float(line.split()[1]) for line in text.splitlines() if line.startswith(name))
+
+    before = metric("rayft_trigger_failures")
+    with monkeypatch.context() as patch:
+        hold_backlogs(patch)
+        db.run("CREATE TRIGGER t AFTER COMMIT EXECUTE RETURN 1 / 0", "CREATE ()", "CREATE ()")
+        assert metric("rayft_trigger_backlog") == 2
+    db.site.skip(0.1)
+    assert (metric("rayft_trigger_backlog"), metric("rayft_trigger_failures")) == (0, before + 2)
+
+
+# --------------------------------------------------------------------- copies of a database
+
+
+def test_triggers_fire_in_a_branch_and_not_again_at_its_merge(
+    db: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    branch, merge = Tenant(db.site, f"{db.name}@b"), f"MERGE BRANCH b INTO {db.name}"
+    with monkeypatch.context() as patch:
+        hold_backlogs(patch)
+        db.run(BEFORE, AFTER, "CREATE ({id: 1})")
+        db.site.run(f"CREATE BRANCH b FROM {db.name}")
+        assert branch.run("SHOW TRIGGERS YIELD backlog") == [0, 0]
+        branch.run("CREATE ({id: 2})", "DROP TRIGGER before")
+        with pytest.raises(TransientError, match="Triggers have yet to run"):
+            db.site.run(merge)
+    db.site.skip(0.1)
+    db.site.run(merge)
+    assert db.run(AUDITED) == branch.run(AUDITED) == [1, 1, 2, 2]
+    assert db.run(NAMES) == branch.run(NAMES) == ["after", "before"]
+
+
+def test_a_reset_keeps_the_present_triggers_and_fires_none(db: Tenant) -> None:
+    db.site.run(f"ALTER DATABASE {db.name} SET OPTION pastRetention '1 day'")
+    db.site.run("CREATE ({id: 1})", db.name)
+    bookmark = db.site.bookmark
+    db.run(BEFORE, "MATCH (n) DELETE n", "CREATE ({id: 2})")
+    db.site.run(f"RESET DATABASE {db.name} TO '{bookmark}'")
+    assert db.run("CREATE ({id: 3})", AUDITED) == [3]
+
+
+def test_a_read_only_database_keeps_its_backlog(
+    db: Tenant, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patch:
+        hold_backlogs(patch)
+        db.run(AFTER, "CREATE ({id: 1})")
+        db.site.run(f"ALTER DATABASE {db.name} SET ACCESS READ ONLY")
+    db.site.skip(2 * limits.TRIGGER_RETRY_SECONDS)
+    assert db.run("SHOW TRIGGERS YIELD backlog, failures") == [[1, 0]]
+    db.site.run(f"ALTER DATABASE {db.name} SET ACCESS READ WRITE")
+    db.site.skip(0.1)
+    assert db.run(AUDITED) == [1]
+
+
+def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.0)
+    with (
+        BoltCluster(1) as first,
+        BoltCluster(1) as second,
+        first.driver() as source,
+        second.driver() as target,
+    ):
+
+        def catch_up() -> list[int]:
+            rounds = StandbyCluster(source, "there", target).run(replace=False, report=[].append)
+            next(one for one in rounds if not one.transactions)
+            return [row[0] for row in target.execute_query(AUDITED).records]
+
+        second.leader()
+        source.execute_query(BEFORE)
+        catch_up()
+        source.execute_query(AFTER)
+        source.execute_query("CREATE ({id: 1})")
+        source.execute_query("RETURN 1")
+        assert catch_up() == [1, 1]
+        first.cluster.servers[1].machine._backlogs.turn = lambda: None
+        source.execute_query("CREATE ({id: 2})")
+        assert catch_up() == catch_up() == [1, 1, 2]
+        Standby(source, "there", target).take_over()
+        target.execute_query("CREATE ({id: 3})")
+        second.do(second.cluster.settle)
+        assert [row[0] for row in target.execute_query(AUDITED).records] == [1, 1, 2, 2, 3, 3]
+
+
+def worked_off(opened: rayft.Database) -> list[int]:
+    """The audit records, as soon as there is no backlog. Each question takes a round trip."""
+    while any(row["backlog"] for row in opened.run("SHOW TRIGGERS")):
+        pass
+    return [row["a.of"] for row in opened.run(AUDITED)]
+
+
+def test_a_backup_and_a_directory_keep_triggers_and_backlogs(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with monkeypatch.context() as patch:
+        hold_backlogs(patch)
+        with rayft.open(tmp_path / "data") as opened:
+            for query in (BEFORE, AFTER, "CREATE ({id: 1})"):
+                opened.run(query)
+            opened.backup(tmp_path / "backup")
+    with rayft.open(tmp_path / "data") as opened, rayft.open() as other:
+        other.restore(tmp_path / "backup")
+        other.run("CREATE ({id: 2})")
+        assert (worked_off(opened), worked_off(other)) == ([1, 1], [1, 1, 2, 2])
+
+
+def test_an_import_fires_triggers_and_a_dump_brings_its_own_last(tmp_path: Path) -> None:
+    (tmp_path / "P.csv").write_text("id\n1\n2\n")
+    (tmp_path / "memgraph.cypherl").write_text(
+        "CREATE INDEX ON :__mg_vertex__(__mg_id__);\n"
+        "CREATE (:__mg_vertex__:P {__mg_id__: 0, id: 7});\n"
+        "DROP INDEX ON :__mg_vertex__(__mg_id__);\n"
+        "MATCH (u) REMOVE u:__mg_vertex__, u.__mg_id__;\n"
+        f"{BEFORE};\n{AFTER.replace('after', 'after SECURITY INVOKER')};\n"
+    )
+    with rayft.open() as opened, rayft.open() as other:
+        opened.import_files(tmp_path / "memgraph.cypherl")
+        opened.import_files(tmp_path / "P.csv")
+        assert worked_off(opened) == [1, 1, 2, 2]
+        opened.run("CALL apoc.trigger.install(null, 'x', 'RETURN $a', {}, {params: {a: [1]}})")
+        opened.run("CALL apoc.trigger.stop(null, 'x')")
+        dump = tmp_path / "dump.cypher"
+        dump.write_text("\n".join(row["QUERY"] for row in opened.run("DUMP DATABASE")))
+        other.import_files(dump)
+        assert worked_off(other) == [1, 1, 2, 2]
+        assert list(other.run("SHOW TRIGGERS")) == list(opened.run("SHOW TRIGGERS"))
