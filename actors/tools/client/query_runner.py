@@ -61,8 +61,8 @@ _SNAPSHOT_KEY, _PART_KEY = (
     "rayft.snapshot",
     "rayft.part",
 )  # see actors/database/gateway/session/options.py
-# Statements with this word span several transactions or are about them, and get no key.
-_NAMELESS = re.compile(r"\bTRANSACTIONS?\b", re.IGNORECASE)
+# Statements with these words span several transactions or are about them, and get no key.
+_NAMELESS = re.compile(r"\bTRANSACTIONS?\b|\bperiodic`?\.", re.IGNORECASE)
 
 
 class Options(NamedTuple):
