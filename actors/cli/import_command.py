@@ -22,7 +22,7 @@ from rayft.actors.cli.import_source import FileOrAddress, read_source, source_op
 from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
 from rayft.actors.tools.client.cluster_address import ClusterAddress
-from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped, stores_nested
 from rayft.actors.tools.transfer.databases.source_graph import SourceGraph, count_graph
 from rayft.actors.tools.transfer.databases.source_schema import Schema, missing_schema, read_schema
 from rayft.actors.tools.transfer.entities import FileProblem
@@ -168,12 +168,13 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
         raise click.UsageError("Name files to import.")
     source = _source_address(files, flags, options)
     with _failures(), ExitStack() as stack:
-        found, saved = open_files(() if source else files, flags, options)
         cluster = _cluster(stack, address, database, optional=bool(only_reads))
+        nested = stores_nested(cluster)
+        found, saved = open_files(() if source else files, flags, options, nested)
         if cluster and cleans and not only_reads:
             _clean(cluster, flags["undo"])
         if source:
-            _copy(stack, cluster, source, flags)
+            _copy(stack, cluster, source, flags, nested)
         if not found.paths:
             return
         plan = make_plan(found, saved, options, cluster, append=flags["append"])
@@ -243,12 +244,16 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
 
 
 def _copy(
-    stack: ExitStack, cluster: Cluster | None, source: ClusterAddress, flags: dict[str, Any]
+    stack: ExitStack,
+    cluster: Cluster | None,
+    source: ClusterAddress,
+    flags: dict[str, Any],
+    nested: bool,
 ) -> None:
     """Copy a running database. Without a cluster, which only a check allows, just read it."""
     existing = _check_target(cluster, source, flags) if cluster else Schema()
-    graph, wanted = read_source(stack, source, flags)
-    schema = missing_schema(wanted, existing)
+    graph, wanted = read_source(stack, source, flags, nested)
+    schema = missing_schema(wanted, existing, nested)
     if schema.problems:
         click.echo("\n  ".join(["This cannot be copied:", *schema.problems]), err=True)
     if flags["check_only"] or cluster is None:

@@ -27,11 +27,11 @@ def save_plan(plan: Plan, path: Path) -> None:
 
 
 def open_files(
-    paths: Sequence[Path], flags: dict[str, Any], options: Options
+    paths: Sequence[Path], flags: dict[str, Any], options: Options, nested: bool
 ) -> tuple[Files, MappingFile | None]:
     """The files that the command names, or else those that its mapping file names."""
     if not flags["mapping"]:
-        return find_files(paths, flags["nodes"], flags["relationships"], options), None
+        return find_files(paths, flags["nodes"], flags["relationships"], options, nested), None
     reading = Options(options.delimiter, options.encoding, options.dialect)
     if options != reading or flags["nodes"] or flags["relationships"]:
         raise click.UsageError(
@@ -39,7 +39,7 @@ def open_files(
         )
     saved = MappingFile(flags["mapping"])
     reading = _with_saved(options, saved)
-    files = find_files(paths, [], [], reading)
+    files = find_files(paths, [], [], reading, nested)
     for group in [] if paths else saved.groups:
         files.add(group, reading)
     return files, saved

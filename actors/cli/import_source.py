@@ -66,11 +66,12 @@ class FileOrAddress(click.Path):
 
 
 def read_source(
-    stack: ExitStack, address: ClusterAddress, given: dict[str, Any]
+    stack: ExitStack, address: ClusterAddress, given: dict[str, Any], nested: bool
 ) -> tuple[SourceGraph, Schema]:
     """Read a database. The graph's files last as long as ``stack``.
 
-    The schema's ``problems`` include those of the graph. Raises ``Failed``.
+    ``nested`` says whether the target stores nested values. The schema's ``problems`` include those
+    of the graph. Raises ``Failed``.
     """
     name, database, login = given["source_username"], given["source_database"], None
     if name:
@@ -81,10 +82,10 @@ def read_source(
     with _failures(address), driver_with(str(address.direct()), login) as driver:
         if not database:
             note_other_databases(driver, "copied", "--source-database")
-        graph = stack.enter_context(SourceGraph(driver, database))
+        graph = stack.enter_context(SourceGraph(driver, database, nested))
         # Memgraph shows its schema only outside of explicit transactions.
         with driver.session(database=database, default_access_mode=neo4j.READ_ACCESS) as session:
-            schema = read_schema(lambda text: session.run(text).data())
+            schema = read_schema(lambda text: session.run(text).data(), nested)
         with rows_bar(graph.counts.total) as progress:
             schema.problems += graph.read(progress)
     return graph, schema

@@ -8,6 +8,7 @@ from itertools import islice
 from typing import Any, Final, NamedTuple
 
 from rayft.graph.branches.diff import Rule, rules_of
+from rayft.graph.storage.base.nested_values import dotted
 from rayft.graph.storage.schema import NODE, RANGE, UNIQUE, IndexInfo
 from rayft.graph.storage.store import Root
 from rayft.graph.values import Node, Relationship
@@ -154,5 +155,5 @@ def definition(rule: Rule) -> dict[str, Any]:
         "type": rule.kind.upper(),
         "entityType": rule.entity.upper(),
         "labelsOrTypes": list(rule.labels) if isinstance(rule, IndexInfo) else [rule.label],
-        "properties": list(rule.properties),
+        "properties": [*map(dotted, rule.properties)],
     }

@@ -36,7 +36,7 @@ def borrowed_index(index: Index, lender: Root, root: Root) -> Index | None:
     Returns None if the new entries would slow the searches of ``lender``.
     """
     info = index.info
-    found = diff(lender, root, keys=None if info.whole else info.properties)
+    found = diff(lender, root, keys=None if info.whole else info.top_keys)
     changed = found.nodes if info.entity == NODE else found.relationships
     relabelled = [ids for label, ids in changed.labels.items() if label in info.labels]
     ids = distinct(np.concatenate([changed.created, *changed.properties.values(), *relabelled]))

@@ -11,7 +11,7 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.bolt import status as codes
 
-__all__ = ["Cluster", "Database", "ImportStopped", "ScriptDatabase"]
+__all__ = ["Cluster", "Database", "ImportStopped", "ScriptDatabase", "stores_nested"]
 
 # Without an answer for so long, an import stops. It can be started again.
 PATIENCE_SECONDS: Final = 120.0
@@ -107,6 +107,18 @@ class Cluster:
                 if time.monotonic() > deadline:
                     raise ImportStopped(f"no answer from the cluster: {error}") from None
             time.sleep(PAUSE_SECONDS)
+
+
+def stores_nested(database: Database | None) -> bool:
+    """Whether a database stores maps and nested lists. One that cannot be asked does not."""
+    if database is None:
+        return False
+    try:
+        ((name,),) = database.run("CALL db.info() YIELD name", {})
+        rows = database.run("SHOW DATABASE $name YIELD options", {"name": name})
+    except Neo4jError:  # an older server; any other cause stops the import's next statement
+        return False
+    return any((options or {}).get("nestedProperties") for (options,) in rows)
 
 
 def _metadata(name: str) -> dict[str, Any]:

@@ -137,7 +137,7 @@ class Batch:
                 operations.append(CreateRelationships(rows, names[0], *ends))
             else:
                 operations.append(CreateNodes(rows, tuple(names), columns))
-        return WriteSet([*operations])
+        return WriteSet([*operations], allows_nested=True)  # which the server decides
 
 
 class Source(Protocol):

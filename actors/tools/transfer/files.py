@@ -59,6 +59,7 @@ class Files:
     scripts: list[Path] = field(default_factory=list)
     paths: list[Path] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
+    nested: bool = False  # whether the database stores maps and nested lists
 
     def add(
         self, group: Sequence[Path], options: Options, kind: str = "", names: Sequence[str] = ()
@@ -74,7 +75,7 @@ class Files:
             self.tables.append(NamedTable(table, kind, tuple(names)))
             return
         if all(map(is_part, group)):
-            self.tables.append(NamedTable(ParquetTable(group), kind, tuple(names)))
+            self.tables.append(NamedTable(ParquetTable(group, self.nested), kind, tuple(names)))
             return
         for path in group:
             tables = _chosen(self._open(path, form, options), path, options, is_named=bool(kind))
@@ -84,7 +85,7 @@ class Files:
 
     def _open(self, path: Path, form: str, options: Options) -> list[Table]:
         if form == "Parquet":
-            return [ParquetTable([path])]
+            return [ParquetTable([path], self.nested)]
         if form == "SQLite":
             return sqlite_tables(path, options.encoding)
         if form == "workbook":
@@ -97,13 +98,17 @@ class Files:
             file = TextFile(path, options.encoding)
             is_empty_export = _form(path) == ".jsonl" and not path.stat().st_size
             if not (is_graph_record(first_object(file)) or is_empty_export):
-                return json_tables(file)
+                return json_tables(file, self.nested)
             self.graphs.append(JsonLinesSource(file))
         return []
 
 
 def find_files(
-    paths: Iterable[Path], nodes: Iterable[str], relationships: Iterable[str], options: Options
+    paths: Iterable[Path],
+    nodes: Iterable[str],
+    relationships: Iterable[str],
+    options: Options,
+    nested: bool = False,
 ) -> Files:
     """Open all files that a command names.
 
@@ -111,11 +116,12 @@ def find_files(
         paths: files of any form, and folders of them.
         nodes: ``Label1:Label2=header.csv,data.csv``, as ``neo4j-admin`` takes them.
         relationships: ``TYPE=header.csv,data.csv``.
+        nested: what ``stores_nested`` says of the database.
 
     Raises:
         FileProblem: one of them cannot be read, or its form is unknown.
     """
-    files = Files()
+    files = Files(nested=nested)
     for kind, given in ((NODES, nodes), (RELATIONSHIPS, relationships)):
         for text in given:
             names, group = _group(text)

@@ -27,7 +27,7 @@ from rayft.actors.tools.transfer.entities import (
 from rayft.actors.tools.transfer.entity_batches import Batch, batches_of
 from rayft.actors.tools.transfer.tables.csv_columns import is_type
 from rayft.actors.tools.transfer.text_files import open_bytes
-from rayft.actors.tools.transfer.typed_lists import list_text
+from rayft.actors.tools.transfer.typed_lists import json_notes, list_text
 from rayft.actors.tools.transfer.typed_text import (
     DEFAULT_READING,
     parse_list,
@@ -91,7 +91,7 @@ class GraphMLWriter:
             write(piece)
         write("</graph>\n</graphml>\n")
         self._body.close()
-        return []
+        return json_notes(kind for _, _, kind in self._keys)
 
     def _data(self, element: str, properties: Mapping[str, Any]) -> str:
         return "".join(

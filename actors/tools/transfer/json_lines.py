@@ -20,14 +20,18 @@ from rayft.actors.tools.transfer.entities import (
 )
 from rayft.actors.tools.transfer.entity_batches import Batch, batches_of
 from rayft.actors.tools.transfer.text_files import TextFile
-from rayft.actors.tools.transfer.typed_lists import member_texts
+from rayft.actors.tools.transfer.typed_lists import json_form, member_texts
 from rayft.actors.tools.transfer.typed_text import (
     DEFAULT_READING,
+    JSON,
+    checked_nested,
+    parse_json_form,
     parse_list,
     parse_scalar,
     text_of,
     type_of,
 )
+from rayft.graph.storage.base.keys import is_nested
 
 __all__ = ["JsonLinesSource", "JsonLinesWriter", "is_graph_record"]
 
@@ -61,6 +65,10 @@ class JsonLinesWriter:
             kind = type_of(value)
             if _is_native(value, kind):
                 values[name] = value
+                continue
+            if kind == JSON:
+                values[name] = json_form(value)
+                types |= {} if values[name] == value else {name: kind}
                 continue
             texts = member_texts(value)
             values[name] = text_of(value) if texts is None else texts
@@ -133,7 +141,7 @@ class JsonLinesSource:
                 origin = Origin(name, number)
                 try:
                     record = json.loads(line)
-                except ValueError as error:
+                except (ValueError, RecursionError) as error:
                     if number == 1:
                         raise FileProblem(
                             f"{name} is not JSON Lines, which has an object on each line: {error}"
@@ -152,8 +160,13 @@ def _properties(record: Mapping[str, Any]) -> dict[str, Any]:
     values = dict(record.get("properties") or {})
     for name, kind in (record.get("types") or {}).items():
         value = values[name]
-        if isinstance(value, list):
+        if kind == JSON:
+            values[name] = parse_json_form(value)
+        elif isinstance(value, list):
             values[name] = parse_list(value, kind, DEFAULT_READING)
         else:
             values[name] = parse_scalar(value, kind, DEFAULT_READING)
+    for value in values.values():
+        if type(value) is dict or (type(value) is list and is_nested(value)):
+            checked_nested(value)
     return values

@@ -1,16 +1,24 @@
-"""Lists, byte arrays and vectors as the text of one cell."""
+"""Lists, byte arrays, vectors and nested values as the text of one cell."""
 
 from __future__ import annotations
 
 import json
+import math
 from collections.abc import Iterable
 from typing import Any, Final
 
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.actors.tools.transfer.typed_text import text_of, type_of
-from rayft.graph.values.number_vectors import is_driver_vector
+from rayft.actors.tools.transfer.typed_text import (
+    JSON,
+    PAIRS,
+    TYPE_KEY,
+    VALUE_KEY,
+    text_of,
+    type_of,
+)
+from rayft.graph.values.number_vectors import NumberVector, is_driver_vector
 
-__all__ = ["DELIMITER", "list_text", "member_texts"]
+__all__ = ["DELIMITER", "json_form", "json_notes", "list_text", "member_texts"]
 
 DELIMITER: Final = ";"
 
@@ -19,7 +27,7 @@ def member_texts(value: Any) -> list[Any] | None:
     """The texts of a list's members, as ``parse_list`` takes them; ``None`` for other values."""
     if isinstance(value, (bytes, bytearray)):
         return [str(byte if byte < 128 else byte - 256) for byte in value]  # as Java's bytes
-    if is_driver_vector(value):
+    if is_driver_vector(value) or type(value) is NumberVector:
         return [text_of(member) for member in value.to_native()]
     if not isinstance(value, list):
         return None
@@ -33,8 +41,34 @@ def _pair(value: Any) -> list[Any]:
     return [type_of(value), text_of(value) if texts is None else texts]
 
 
+def json_form(value: Any) -> Any:
+    """Convert a nested value to the types of JSON, so that ``parse_json_form`` gives it back."""
+    kind = type(value)
+    if value is None or kind in (str, int, bool) or (kind is float and math.isfinite(value)):
+        return value
+    if kind is list:
+        return list(map(json_form, value))
+    if kind is not dict:
+        return dict(zip((TYPE_KEY, VALUE_KEY), _pair(value), strict=True))
+    members = {key: json_form(value[key]) for key in sorted(value)}
+    if members.keys() == {TYPE_KEY, VALUE_KEY}:
+        return {TYPE_KEY: PAIRS, VALUE_KEY: list(map(list, members.items()))}
+    return members
+
+
+def json_notes(types: Iterable[str]) -> list[str]:
+    """What the user of an export must know if it has written values of these types as cells."""
+    note = (
+        "maps and nested lists were written as JSON text, with the type json. memgraph_ha import "
+        "restores them in a database with the option nestedProperties. Neo4j cannot store them"
+    )
+    return [note] if JSON in types else []
+
+
 def list_text(value: Any, raw: bool) -> tuple[str, bool]:
     """Format a value for one cell, and say whether a backslash had to escape anything."""
+    if isinstance(value, (list, dict)) and type_of(value) == JSON:
+        return json.dumps(json_form(value), ensure_ascii=False), False
     texts = member_texts(value)
     if texts is None:
         return text_of(value), False

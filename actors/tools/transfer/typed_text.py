@@ -1,8 +1,9 @@
 """Property values as typed text, for files that know only text.
 
 Types have the names that ``neo4j-admin database import`` knows: ``long``, ``double``, ``date``,
-``string[]`` and so on. Three are ours, for values that it cannot import: ``uuid``, ``vector`` and
-``any[]``, a list whose members have several types.
+``string[]`` and so on. Four are ours, for values that it cannot import: ``uuid``, ``vector``,
+``any[]`` for a list of byte arrays or vectors, and ``json`` for a nested value. Within that, what
+JSON lacks is an object such as ``{"$type": "date", "$value": "2024-02-29"}``.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from rayft.graph.cypher.functions import temporal_parse
 from rayft.graph.cypher.functions.spatial import point
 from rayft.graph.cypher.literals import scalar_text, temporal_function
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.keys import is_nested, property_value
 from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     NumberVector,
@@ -30,9 +32,15 @@ from rayft.graph.values.number_vectors import (
 
 __all__ = [
     "DEFAULT_READING",
+    "JSON",
     "MONTH_NAMES",
+    "PAIRS",
     "TYPES",
+    "TYPE_KEY",
+    "VALUE_KEY",
     "Reading",
+    "checked_nested",
+    "parse_json_form",
     "parse_list",
     "parse_scalar",
     "split_list",
@@ -41,20 +49,23 @@ __all__ = [
 ]
 
 ANY: Final = "any"
+JSON: Final = "json"
+TYPE_KEY, VALUE_KEY = "$type", "$value"
+# The type of a map that has just these two keys itself. Its value is a list of pairs.
+PAIRS: Final = "map"
 
 
 def type_of(value: Any) -> str:
     """The type of a property value, such as ``long`` or ``date[]``; ``[]`` of an empty list."""
     if isinstance(value, (bytes, bytearray)):
         return "byte[]"
-    if is_driver_vector(value):
+    if is_driver_vector(value) or type(value) is NumberVector:
         return f"vector{{type:{vector_type(value)}}}"
+    if isinstance(value, (list, dict)) and is_nested(value):
+        return JSON
     if isinstance(value, list):
-        types = {type_of(member) for member in value}
-        if not types:
-            return "[]"
-        name = types.pop()
-        return f"{ANY if types or name[-1:] in ']}' else name}[]"
+        name = type_of(value[0]) if value else ""
+        return f"{ANY if name.endswith((']', '}')) else name}[]"
     return _scalar_type(value)
 
 
@@ -224,6 +235,41 @@ def _point(text: str, reading: Reading) -> Point:
     return found
 
 
+def _json(text: str, reading: Reading) -> Any:
+    try:
+        return parse_json_form(json.loads(text))
+    except RecursionError:
+        raise ValueError("this JSON is too deep") from None
+
+
+def parse_json_form(form: Any) -> Any:
+    """Convert decoded JSON of the type ``json`` to a property value. Raises ``ValueError``."""
+    try:
+        return checked_nested(_typed(form))
+    except (KeyError, TypeError, AttributeError, RecursionError):
+        raise ValueError(f"this JSON is too deep, or has a wrong {TYPE_KEY}") from None
+
+
+def checked_nested(value: Any) -> Any:
+    """Return a value that may be nested as it is stored. Raises ``ValueError`` if it cannot be."""
+    try:
+        return property_value(value, nested=True)
+    except GraphError as error:
+        raise ValueError(str(error)) from None
+
+
+def _typed(form: Any) -> Any:
+    if type(form) is list:
+        return list(map(_typed, form))
+    if type(form) is not dict:
+        return form
+    if form.keys() != {TYPE_KEY, VALUE_KEY}:
+        return {key: _typed(member) for key, member in form.items()}
+    if form[TYPE_KEY] == PAIRS:
+        return {key: _typed(member) for key, member in form[VALUE_KEY]}
+    return _any((form[TYPE_KEY], form[VALUE_KEY]), DEFAULT_READING)
+
+
 _PARSERS: Final[Mapping[str, Callable[[str, Reading], Any]]] = {
     **dict.fromkeys(("int", "long", "short", "byte", "integer"), _integer),
     **dict.fromkeys(("float", "double"), _float),
@@ -242,6 +288,7 @@ _PARSERS: Final[Mapping[str, Callable[[str, Reading], Any]]] = {
     "duration": lambda text, reading: temporal_parse.parse_duration(text.strip()),
     "point": _point,
     "uuid": lambda text, reading: UUID(text.strip()),
+    JSON: _json,
 }
 TYPES: Final = frozenset((*_PARSERS, "vector", ANY))
 
@@ -277,7 +324,7 @@ def _number(text: str, whole: bool, reading: Reading) -> float:
 
 
 def _any(pair: Any, reading: Reading) -> Any:
-    """Parse a member of a mixed list (``any[]``), which is given as its type and its text."""
+    """Parse a value that is given as its type and its text, as the members of ``any[]`` are."""
     name, text = json.loads(pair) if isinstance(pair, str) else pair
     if isinstance(text, list):
         return parse_list(text, name, reading)

@@ -27,7 +27,7 @@ import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.base import limits
-from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped
+from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped, stores_nested
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import find_files
 from rayft.actors.tools.transfer.mapping.description import describe
@@ -72,7 +72,7 @@ def _answer(given: IO[bytes]) -> None:
     with neo4j.GraphDatabase.driver(login.address, auth=auth, telemetry_disabled=True) as driver:
         cluster = Cluster(driver, login.database)
         paths = [Path(request.files[0].name if len(request.files) == 1 else ".")]
-        files = find_files(paths, [], [], options)
+        files = find_files(paths, [], [], options, stores_nested(cluster))
         proposal = propose_for(files, options, cluster)
         if proposal.questions and not request.run:
             first = proposal.questions[0]  # its answer may settle others

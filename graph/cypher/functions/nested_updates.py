@@ -79,7 +79,7 @@ def _stored(context: Context, owner: NodeRef | RelationshipRef, keys: list[Any])
     root = context.root.base if isinstance(context.root, Overlay) else context.root
     if value is None and isinstance(root, RestrictedRoot):
         of_node = isinstance(owner, NodeRef)
-        names = labels(context, owner) if of_node else [relationship_type(context, owner)]
+        names = labels(context, owner) if of_node else [str(relationship_type(context, owner))]
         rule = read_rules(root.restrictions).key(key, of_node)
         if rule is not None and not rule.allows(names):
             raise GraphError(

@@ -149,9 +149,7 @@ def is_nested(value: Any) -> bool:
     if not isinstance(value, (list, tuple)) or isinstance(value, _SCALARS):
         return isinstance(value, dict)
     classes = set(map(type, value))
-    if len(classes) > 1 or not classes.isdisjoint(_NEVER_IN_ARRAYS):
-        return True
-    return not classes.isdisjoint(_ZONED_OR_LOCAL) and len(set(map(type_of, value))) > 1
+    return not classes.isdisjoint(_NEVER_IN_ARRAYS) or len(_member_types(value, classes)) > 1
 
 
 class _NestedCopy:
@@ -202,17 +200,16 @@ def _property_list(values: Sequence[Any]) -> Sequence[Any]:
         property_value(element)
     if classes == _NUMBERS:
         return list(map(float, values))
-    _check_one_type(values, classes)
+    if len(types := _member_types(values, classes)) > 1:
+        raise _needs_option(f"a list with members of several types ({', '.join(sorted(types))})")
     return values
 
 
-def _check_one_type(values: Sequence[Any], classes: set[type]) -> None:
-    """Raise an error if a list has members of several types, as Neo4j does."""
+def _member_types(values: Sequence[Any], classes: set[type]) -> set[str]:
+    """The types of a list's members, whose classes are given; none if they can only have one."""
     if len(classes) <= 1 and classes.isdisjoint(_ZONED_OR_LOCAL):
-        return
-    types = {type_of(value) for value in values}
-    if len(types) > 1:
-        raise _needs_option(f"a list with members of several types ({', '.join(sorted(types))})")
+        return set()
+    return set(map(type_of, values))
 
 
 def _not_storable(what: str) -> CypherTypeError:

@@ -233,7 +233,7 @@ def _upkeep_bytes(index: Index, step: Step) -> int:
     size = sum(
         _column_bytes(value) if type(value) is Vector else _values_bytes([value])
         for key, value in values.items()
-        if info.whole or key in info.properties
+        if info.whole or key in info.top_keys
     )
     return size + _words_bytes(index, size) if isinstance(index, FulltextIndex) else size // 2
 

@@ -20,7 +20,7 @@ from rayft.actors.tools.client.bulk.import_summary import FileImportSummary
 from rayft.actors.tools.client.bulk.progress import notebook_progress
 from rayft.actors.tools.client.query_runner import QueryRunner
 from rayft.actors.tools.data_frames.frame import FrameError
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped, stores_nested
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.files import find_files
 from rayft.actors.tools.transfer.mapping.description import describe
@@ -137,16 +137,17 @@ def _plan(
     database: Database, paths: Sequence[Path], options: Options, arguments: Mapping[str, Any]
 ) -> Plan:
     named = arguments["nodes"], arguments["relationships"]
+    nested = stores_nested(database)
     if arguments["mapping"]:
         if options != Options() or any(named):
             raise FileProblem("a mapping says what the tables mean; edit it instead of adding more")
         saved = MappingFile(Path(arguments["mapping"]).expanduser())
-        files = find_files(paths, [], [], options := saved.options)
+        files = find_files(paths, [], [], options := saved.options, nested)
         for group in [] if paths else saved.groups:
             files.add(group, options)
         proposal = saved_proposal(files, saved)
     else:
-        files = find_files(paths, *named, options)
+        files = find_files(paths, *named, options, nested)
         proposal = propose_for(files, options, database)
     return Plan.of(files, proposal, options, append=arguments["append"], spelling=_arguments)
 

@@ -21,7 +21,7 @@ from rayft.actors.tools.client.query_runner import QueryRunner
 from rayft.actors.tools.data_frames.frame import Frame, FrameError
 from rayft.actors.tools.data_frames.networkx_tables import Elements, edge_tables, node_tables
 from rayft.actors.tools.data_frames.python_values import plain
-from rayft.actors.tools.transfer.cluster import Database, ImportStopped
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped, stores_nested
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.entity_batches import KEY_SEPARATOR, Identity, Keys, id_text
 from rayft.actors.tools.transfer.existing import SEVERAL, Existing
@@ -61,7 +61,7 @@ def import_nodes(
     frame.refuse_repeats(columns)
     mapping = TableMapping(labels=labels, key=columns, columns=frame.columns())
     with _database(runner) as database:
-        return _import(database, [(frame.table(), mapping)], append)
+        return _import(database, [(frame.table(stores_nested(database)), mapping)], append)
 
 
 def import_relationships(
@@ -90,7 +90,7 @@ def import_relationships(
         kept = _rows_with_ends(existing, frame, (start, end), missing_nodes)
         typed = frame.columns(unstored=(*start.columns, *end.columns))
         mapping = TableMapping(type=kind, key=columns, start=start, end=end, columns=typed)
-        table = frame.table(None if kept.all() else kept)
+        table = frame.table(stores_nested(database), None if kept.all() else kept)
         with notebook_progress(table.row_count) as progress:
             report = import_tables(
                 database, [(table, mapping)], append=append, existing=existing, progress=progress
@@ -109,24 +109,31 @@ def import_networkx(
     for what, name in (("label", label), ("type", kind), ("key", key)):
         if name is not None:
             _check_names(what, [name])
+    with _database(runner) as database:
+        tables = _networkx_tables(graph, label, kind, key, stores_nested(database))
+        return _import(database, tables, append=key is None)
+
+
+def _networkx_tables(
+    graph: Any, label: str | None, kind: str | None, key: str | None, nested: bool
+) -> Mapped:
     nodes = node_tables(graph, label, key)
     ids = _node_ids(nodes, key)
     tables: Mapped = []
     for labels, elements in nodes.items():
         own = {} if key else {_NUMBER: [ids[node] for node in elements.names]}
-        frame = _KeyedFrame(_frame_of(elements, "node", own))
+        frame = _KeyedFrame(_frame_of(elements, "node", own, nested))
         columns = frame.keys(key or _NUMBER)
         mapping = TableMapping(labels, key=columns, space="", columns=frame.columns([_NUMBER]))
-        tables.append((frame.table(name=f"the nodes :{':'.join(labels)}"), mapping))
+        tables.append((frame.table(nested, name=f"the nodes :{':'.join(labels)}"), mapping))
     start, end = (Reference((name,), space="") for name in (_START, _END))
     for name, elements in edge_tables(graph, kind).items():
         starts, ends = zip(*((ids[one], ids[other]) for one, other in elements.names), strict=True)
-        edges = _frame_of(elements, "edge", {_START: starts, _END: ends})
+        edges = _frame_of(elements, "edge", {_START: starts, _END: ends}, nested)
         columns = () if graph.is_multigraph() else (_START, _END)
         mapping = TableMapping(type=name, key=columns, start=start, end=end)
-        tables.append((FrameTable(f"the edges :{name}", edges), mapping))
-    with _database(runner) as database:
-        return _import(database, tables, append=key is None)
+        tables.append((FrameTable(f"the edges :{name}", edges, nested), mapping))
+    return tables
 
 
 class _KeyedFrame:
@@ -204,8 +211,8 @@ class _KeyedFrame:
             for name, kind in self._types.items()
         }
 
-    def table(self, kept: BoolArray | None = None, name: str = "the frame") -> Table:
-        return FrameTable(name, self._frame.with_columns(self._keys), kept)
+    def table(self, nested: bool, kept: BoolArray | None = None, name: str = "the frame") -> Table:
+        return FrameTable(name, self._frame.with_columns(self._keys), nested, kept)
 
 
 def _whole(column: str, number: float) -> float | int | None:
@@ -284,14 +291,16 @@ def _node_ids(nodes: Mapping[Any, Elements], key: str | None) -> dict[Any, str]:
     return {node: text for text, node in owners.items()}
 
 
-def _frame_of(elements: Elements, what: str, more: Mapping[str, Sequence[Any]]) -> Frame:
+def _frame_of(
+    elements: Elements, what: str, more: Mapping[str, Sequence[Any]], nested: bool
+) -> Frame:
     """The attributes as columns. Raises ``FrameError`` for one that no property can hold."""
     columns = elements.columns()
     for name, cells in columns.items():
         for owner, cell in zip(elements.names, cells, strict=True):
             try:
                 if type(cell) not in PLAIN_TYPES:
-                    native_value(plain(cell))
+                    native_value(plain(cell), nested)
             except ValueError as error:
                 raise _refused(f"the attribute {name!r} of the {what} {owner!r}: {error}") from None
     return Frame({}, len(elements.names)).with_columns({**columns, **more})

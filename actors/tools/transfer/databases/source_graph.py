@@ -29,7 +29,7 @@ from rayft.actors.tools.transfer.entity_batches import Batch, batches_of
 from rayft.actors.tools.transfer.exporter import one_state
 from rayft.graph.cypher.literals import CONTROLS, cypher_name
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.base.keys import property_value
+from rayft.graph.storage.base.keys import NESTED_REMEDY, property_value
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 
 __all__ = ["Counts", "SourceGraph", "count_graph"]
@@ -99,7 +99,8 @@ class SourceGraph:
         digest: a hash of all rows in their order.
     """
 
-    def __init__(self, driver: neo4j.Driver, database: str | None) -> None:
+    def __init__(self, driver: neo4j.Driver, database: str | None, nested: bool) -> None:
+        self._nested = nested  # whether the target stores maps and nested lists
         self._driver = driver
         self._database = database
         self._files = {entity: _temporary_file() for entity in _PATTERNS}
@@ -184,9 +185,11 @@ class SourceGraph:
         for name, value in properties.items():
             try:
                 is_plain = type(value) in _PLAIN
-                kept[name] = value if is_plain else msgpack.Ext(0, _encoded_property(value))
-            except GraphError:
-                reason = "a map, an enum, a nested or mixed list, or a type that Rayft lacks"
+                kept[name] = value if is_plain else _extension(value, self._nested)
+            except GraphError as error:
+                reason = "a type that Rayft lacks, or a value beyond its limits"
+                if NESTED_REMEDY in error.message:
+                    reason = f"a map, an enum, or a nested or mixed list (see {NESTED_REMEDY})"
                 self._leave_out(entity, key, names, name, reason)
         return kept
 
@@ -229,12 +232,11 @@ def _temporary_file() -> IO[bytes]:
     return tempfile.TemporaryFile(prefix="rayft-import-")
 
 
-def _encoded_property(value: Any) -> bytes:
+def _extension(value: Any, nested: bool) -> msgpack.Ext:
     """Encode a driver's value as a property. Raises ``GraphError`` if it cannot be one."""
     is_plain_list = type(value) is list and _PLAIN.issuperset(map(type, value))
-    return encode_value(
-        property_value(value if is_plain_list else own_value(with_local_times(value)))
-    )
+    value = value if is_plain_list else own_value(with_local_times(value))
+    return msgpack.Ext(0, encode_value(property_value(value, nested)))
 
 
 def _shown(entity: str, names: Iterable[str]) -> str:

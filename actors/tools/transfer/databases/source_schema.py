@@ -48,33 +48,37 @@ class Schema:
     problems: list[str] = field(default_factory=list)
 
 
-def read_schema(query: Query) -> Schema:
-    """Read a database's schema with Neo4j's commands or, if they fail, with Memgraph's."""
+def read_schema(query: Query, nested: bool = False) -> Schema:
+    """Read a database's schema with Neo4j's commands or, if they fail, with Memgraph's.
+
+    With ``nested``, a dot in a property of Memgraph's range indexes leads into a map.
+    """
     try:
         return _neo4j_schema(query)
     except Neo4jError as first:
         try:
-            return _memgraph_schema(query)
+            return _memgraph_schema(query, nested)
         except Neo4jError as second:
             error = second if "Memgraph" in (second.code or "") else first
             reason = _first_line(str(error.message))
             return Schema(problems=[f"indexes and constraints, which cannot be listed: {reason}"])
 
 
-def missing_schema(wanted: Schema, existing: Schema) -> Schema:
+def missing_schema(wanted: Schema, existing: Schema, nested: bool = False) -> Schema:
     """Return the statements of ``wanted`` that a graph with ``existing`` lacks and would take."""
     # The engine is slow to load, and an import of files does not need it.
-    from rayft.graph.engine import Engine, Transaction
+    from rayft.graph.engine import Engine, QueryLimits, Transaction
     from rayft.graph.storage.store import IdAllocator, Root
 
-    engine, root = Engine(), Root.empty()
+    engine, root, limits = Engine(), Root.empty(), QueryLimits(nested_properties=nested)
 
     def create(statement: str) -> bool:
         """Return whether the statement has changed the schema. Raises ``GraphError``."""
         prepared = engine.prepare(statement)
         if prepared.kind != "schema" or prepared.schema_command.action != "create":
             raise GraphError("It creates neither an index nor a constraint.")
-        transaction = Transaction(engine, root, IdAllocator(0, 0), now=0, random=Random(0))  # noqa: S311
+        ids, rng = IdAllocator(0, 0), Random(0)  # noqa: S311
+        transaction = Transaction(engine, root, ids, now=0, random=rng, limits=limits)
         return bool(transaction.run(prepared).statistics)
 
     def tried(statements: Sequence[str], problems: list[str]) -> Iterator[str]:
@@ -117,7 +121,7 @@ def _neo4j_schema(query: Query) -> Schema:
     return schema
 
 
-def _memgraph_schema(query: Query) -> Schema:
+def _memgraph_schema(query: Query, nested: bool) -> Schema:
     schema = Schema()
     for row in query("SHOW CONSTRAINT INFO"):
         if statement := _memgraph_constraint(row):
@@ -128,7 +132,7 @@ def _memgraph_schema(query: Query) -> Schema:
     for row in rows:
         if row["index type"] in ("label", "edge-type") or row["index type"].endswith("vector"):
             continue
-        if statement := _memgraph_index(row):
+        if statement := _memgraph_index(row, nested):
             schema.indexes.append(statement)
         else:
             schema.problems.append(_first_line(f"the index {list(row.values())[:3]}"))
@@ -148,12 +152,14 @@ def _memgraph_constraint(row: Row) -> str:
     return f"CREATE CONSTRAINT ON (n:{quoted_name(row['label'])}) ASSERT {rule}" if rule else ""
 
 
-def _memgraph_index(row: Row) -> str:
+def _memgraph_index(row: Row, nested: bool) -> str:
     kind = row["index type"].removesuffix(" (DESC)")  # an index is read in both directions here
     if not row["label"]:
         return ""
     edge = "EDGE " if kind.startswith("edge") else ""
     properties = ", ".join(_quoted(row["property"]))
+    if nested and kind == "label+property":
+        properties = properties.replace(".", "`.`")
     target = f":{quoted_name(row['label'])}" + (f"({properties})" if properties else "")
     if text := _TEXT_INDEX.fullmatch(kind):
         return f"CREATE TEXT {edge}INDEX {quoted_name(text[1])} ON {target}"

@@ -182,6 +182,7 @@ class _Rows:
         self._file = block.file or table.origin
         self._mapping = mapping
         self._is_text = table.is_text  # blanks around an id are padding in text, and else data
+        self._allows_nested = table.allows_nested
         self._block = block
         self._raw = dict(zip(table.header, block.columns, strict=True))
         self._cells: dict[str, Sequence[Any]] = {}
@@ -229,7 +230,7 @@ class _Rows:
     def vector(self, name: str) -> Vector:
         if name not in self._vectors:
             column = self._mapping.column(name)
-            self._vectors[name], wrong = column.vector(self.cells(name))
+            self._vectors[name], wrong = column.vector(self.cells(name), self._allows_nested)
             for row, reason in wrong.items():
                 short = reason if len(reason) < _SHOWN_CHARS else f"{reason[:_SHOWN_CHARS]}..."
                 self.refuse(row, f"column {column.name or name!r}: {short}")

@@ -1,6 +1,6 @@
 """Parquet files as tables: one file, or the parts of a data set as Spark and Arrow write them.
 
-A struct gives columns such as ``address.city``, as an object of JSON does. Folders such as
+A struct gives a map or columns such as ``address.city``, as an object of JSON does. Folders such as
 ``year=2024`` give a column, too. The metadata of pandas says what its index and periods were.
 """
 
@@ -39,14 +39,15 @@ _NO_PARTITION: Final = ("__HIVE_DEFAULT_PARTITION__", "NULL")
 class ParquetTable(Table):
     """A Parquet file, or the parts of a data set. Raises ``FileProblem`` if one cannot be read."""
 
-    def __init__(self, paths: Sequence[Path]) -> None:
+    def __init__(self, paths: Sequence[Path], nested: bool = False) -> None:
+        self.allows_nested = nested
         self._arrow, self._parquet = import_arrow()
         names: dict[str, None] = {}
         count, numbers, schemas = 0, [], set()
         self._partitions = _partitions(paths)
         for path in paths:
             with self._opened(path) as file:
-                fields = _flat(file.schema_arrow.empty_table()).schema
+                fields = self._columns(file.schema_arrow.empty_table()).schema
                 count += file.metadata.num_rows
                 numbers += [
                     one.name
@@ -74,13 +75,20 @@ class ParquetTable(Table):
         except (OSError, self._arrow.ArrowException) as error:
             raise FileProblem(f"{path} cannot be read: {error}") from None
 
+    def _columns(self, table: Any) -> Any:
+        """Give each field of a struct a column, unless structs are stored as maps."""
+        is_struct = self._arrow.types.is_struct
+        while not self.allows_nested and any(map(is_struct, table.schema.types)):
+            table = table.flatten()
+        return table
+
     def blocks(self) -> Iterator[Block]:
         """Yield all rows in blocks, with their numbers in each file in place of line numbers."""
         for path in self.paths:
             with self._opened(path) as file:
                 done, ranges = 0, _range_index(file)
                 for batch in file.iter_batches(batch_size=BLOCK_ROWS):
-                    table = _flat(self._arrow.Table.from_batches([batch]))
+                    table = self._columns(self._arrow.Table.from_batches([batch]))
                     stop = done + table.num_rows
                     columns = {n: [one] * len(table) for n, one in self._partitions[path].items()}
                     columns |= {name: list(index[done:stop]) for name, index in ranges.items()}
@@ -133,12 +141,6 @@ def _partitions(paths: Sequence[Path]) -> dict[Path, dict[str, Any]]:
             for values in filled:
                 values[name] = int(values[name])
     return found
-
-
-def _flat(table: Any) -> Any:
-    while any(str(field.type).startswith("struct<") for field in table.schema):
-        table = table.flatten()
-    return table
 
 
 def _range_index(file: Any) -> dict[str, range]:

@@ -23,6 +23,7 @@ from rayft.actors.tools.transfer.tables.native_values import native_value
 from rayft.actors.tools.transfer.tables.spreadsheets import unguarded
 from rayft.actors.tools.transfer.typed_text import (
     DEFAULT_READING,
+    JSON,
     TYPES,
     Reading,
     parse_list,
@@ -76,8 +77,11 @@ class Column:
             return [None if type(cell) is str and cell in nulls else cell for cell in cells]
         return cells
 
-    def vector(self, cells: Sequence[Any]) -> tuple[Vector, dict[int, str]]:
-        """Parse cells into a vector, and return it with an error message for each bad row."""
+    def vector(self, cells: Sequence[Any], nested: bool = False) -> tuple[Vector, dict[int, str]]:
+        """Parse cells into a vector, and return it with an error message for each bad row.
+
+        With ``nested``, cells may be maps and nested lists.
+        """
         text = joined(cells)
         kinds = {str} if text is not None else set(map(type, cells)) - {NoneType}
         values: Sequence[Any]
@@ -90,10 +94,10 @@ class Column:
             if found is not None:
                 return found, {}
             # Columns repeat their values, and most types take long to read.
-            known = {cell: self._attempt(cell) for cell in set(cells)}
+            known = {cell: self._attempt(cell, nested) for cell in set(cells)}
             values = [known[cell] for cell in cells]
         else:
-            values = [self._attempt(cell) for cell in cells]
+            values = [self._attempt(cell, nested) for cell in cells]
         wrong = {row: str(v) for row, v in enumerate(values) if type(v) is ValueError}
         if wrong:
             values = [None if type(value) is ValueError else value for value in values]
@@ -108,17 +112,17 @@ class Column:
                 [None if n in wrong else v for n, v in enumerate(values)]
             ), wrong
 
-    def _attempt(self, cell: Any) -> Any:
+    def _attempt(self, cell: Any, nested: bool) -> Any:
         """Parse a cell, and return the error instead of raising it."""
         try:
-            return None if cell is None else self.value(cell)
+            return None if cell is None else self.value(cell, nested)
         except ValueError as error:
             return ValueError(str(error))
 
-    def value(self, cell: Any) -> Any:
+    def value(self, cell: Any, nested: bool = False) -> Any:
         """Parse a cell. Raises ``ValueError`` if it is not of the column's type."""
         if not isinstance(cell, str):
-            return self._native(cell)
+            return self._native(cell, nested)
         if self.is_list:
             if self.escaped:
                 cell = unguarded(cell)
@@ -131,17 +135,17 @@ class Column:
         is_day = self.type == "date" and len(cell) < 30
         return (_parse_recurring if is_day else parse_scalar)(cell, self.type, self.reading)
 
-    def _native(self, cell: Any) -> Any:
+    def _native(self, cell: Any, nested: bool) -> Any:
         """Convert a cell that has a type already, as those of Parquet files do."""
         if isinstance(cell, list) and self.is_list:
             texts = [member if isinstance(member, str) else str(member) for member in cell]
             native = self.type in ("string[]", "long[]", "double[]", "boolean[]")
             return cell if native else parse_list(texts, self.type, self.reading)
-        value = native_value(cell)
-        if self.type == NATIVE or self.is_list or type_of(value) == self.type:
+        value = native_value(cell, nested)
+        if self.type in (NATIVE, JSON) or self.is_list or type_of(value) == self.type:
             return value
-        if isinstance(value, (list, bytes)):
-            raise ValueError(f"a list or byte array is no {self.type}")
+        if isinstance(value, (list, dict, bytes)):
+            raise ValueError(f"a list, map or byte array is no {self.type}")
         return parse_scalar(text_of(value), self.type, replace(self.reading, decimal="."))
 
 

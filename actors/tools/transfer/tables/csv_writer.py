@@ -15,7 +15,7 @@ from typing import IO, Any, Final
 
 from rayft.actors.tools.transfer.tables.csv_columns import ESCAPED
 from rayft.actors.tools.transfer.tables.spreadsheets import guarded
-from rayft.actors.tools.transfer.typed_lists import list_text
+from rayft.actors.tools.transfer.typed_lists import json_notes, list_text
 from rayft.actors.tools.transfer.typed_text import text_of, type_of
 
 __all__ = ["HEADER_END", "SCHEMA_FILE", "CsvWriter", "new_path"]
@@ -97,11 +97,16 @@ class CsvWriter:
                 escaped |= table.escaped
         arguments.append("--multiline-fields=true")
         (self._folder / ARGUMENTS_FILE).write_text("\n".join(arguments) + "\n", "utf-8")
+        notes = json_notes(
+            kind for tables in self._tables.values() for t in tables for kind in t.types.values()
+        )
         if not escaped:
-            return []
+            return notes
         return [
+            *notes,
             "some text would be a formula in a spreadsheet, or has a delimiter in a list. It was "
-            "marked with ' or \\, which memgraph_ha import undoes. Neo4j does not: use --raw for it"
+            "marked with ' or \\, which memgraph_ha import undoes. Neo4j does not: use --raw for "
+            "it",
         ]
 
     def _write(

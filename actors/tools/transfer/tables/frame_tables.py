@@ -19,8 +19,11 @@ __all__ = ["FrameTable"]
 class FrameTable(Table):
     """A data frame as a table: all its rows, or those that ``kept`` marks."""
 
-    def __init__(self, name: str, frame: Frame, kept: BoolArray | None = None) -> None:
+    def __init__(
+        self, name: str, frame: Frame, nested: bool, kept: BoolArray | None = None
+    ) -> None:
         super().__init__(name, name, (), frame.row_count)
+        self.allows_nested = nested
         self.header = list(frame.readers)  # blanks in these names belong to them
         self._frame = frame
         self._kept = kept

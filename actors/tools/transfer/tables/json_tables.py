@@ -1,8 +1,8 @@
 """JSON and JSON Lines as tables: each object is a row.
 
-An object within a row gives columns such as ``address.city``. A document is a list of rows, or an
-object whose members are such lists, one for each table. A document is read whole, JSON Lines line
-by line.
+An object within a row gives a map if the database stores those, and else columns such as
+``address.city``. A document is a list of rows, or an object whose members are such lists, one for
+each table. A document is read whole, JSON Lines line by line.
 """
 
 from __future__ import annotations
@@ -38,14 +38,16 @@ Rows = Callable[[], Iterable[tuple[int, Any]]]
 class _JsonTable(Table):
     """A table of JSON objects, each numbered by its line or its place in a list."""
 
-    def __init__(self, name: str, origin: str, path: Path, rows: Rows) -> None:
+    def __init__(self, name: str, origin: str, path: Path, rows: Rows, nested: bool) -> None:
+        self.allows_nested = nested
+        self._members = _whole if nested else _flat
         self._rows = rows
         names: dict[str, None] = {}
         count = 0
         for _, row in rows():
             count += 1
             if isinstance(row, dict):
-                names.update(dict.fromkeys(_flat(row)))
+                names.update(dict.fromkeys(row if nested else _flat(row)))
             if len(names) > COLUMNS_MAX:
                 raise FileProblem(f"{origin} is no table: it has over {COLUMNS_MAX:,} columns")
         if not names:
@@ -61,15 +63,18 @@ class _JsonTable(Table):
             return f"this line is not JSON: {row}"
         if not isinstance(row, dict):
             return "this row is no object of JSON"
-        return list(map(_flat(row).get, self._names))
+        try:
+            return list(map(self._members(row).get, self._names))
+        except RecursionError:
+            return "this row is too deep"
 
 
-def json_tables(file: TextFile) -> list[Table]:
+def json_tables(file: TextFile, nested: bool = False) -> list[Table]:
     """Read the tables of a JSON or JSON Lines file. Raises ``FileProblem`` if it has none."""
     path, name = file.path, table_name(file.path)
     filled = (row for _, row in _lines(file))
     if isinstance(next(filled, None), dict) and next(filled, None) is not None:
-        return [_JsonTable(name, str(path), path, partial(_lines, file))]
+        return [_JsonTable(name, str(path), path, partial(_lines, file), nested)]
     with file.open() as text:
         try:
             document = json.load(text)
@@ -82,12 +87,14 @@ def json_tables(file: TextFile) -> list[Table]:
         if isinstance(document, dict) and all(isinstance(row, dict) for row in document.values()):
             raise FileProblem(f"{path} is no table: write its rows as a list of objects")
         rows = document if isinstance(document, list) else [document]
-        return [_JsonTable(name, str(path), path, partial(enumerate, rows, 1))]
+        return [_JsonTable(name, str(path), path, partial(enumerate, rows, 1), nested)]
     tables: list[Table] = []
     for key, rows in lists.items():
         is_wrapper = len(lists) == 1 and key in ("data", "rows", "records", "results", "items")
         numbered = partial(enumerate, rows, 1)
-        tables.append(_JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered))
+        tables.append(
+            _JsonTable(name if is_wrapper else key, f"{path}[{key}]", path, numbered, nested)
+        )
         tables[-1].part = key
     if others := [key for key in document if key not in lists]:
         tables[0].notes.append(f"{', '.join(others)} beside it are no tables, and were left out")
@@ -137,6 +144,18 @@ def _flat(row: dict[str, Any], prefix: str = "") -> dict[str, Any]:
         else:
             found[prefix + name] = value
     return found
+
+
+def _whole(row: dict[str, Any]) -> dict[str, Any]:
+    return {name: _unwrapped_within(value) for name, value in row.items()}
+
+
+def _unwrapped_within(value: Any) -> Any:
+    if type(value) is list:
+        return list(map(_unwrapped_within, value))
+    if type(value) is dict and type(value := _unwrapped(value)) is dict:
+        return _whole(value)
+    return value
 
 
 def _unwrapped(value: dict[str, Any]) -> Any:

@@ -15,25 +15,32 @@ from rayft.graph.storage.base.keys import property_value
 __all__ = ["PLAIN_TYPES", "native_value"]
 
 PLAIN_TYPES: Final = frozenset({bool, int, float, str, type(None)})
+_NUMBERS: Final = frozenset({int, float})
 
 
-def native_value(cell: Any) -> Any:
-    """Convert a typed cell to a property value. Raises ``ValueError`` if it cannot be one."""
-    if type(cell) is not list:
-        value = _converted(cell)
-    elif PLAIN_TYPES.issuperset(map(type, cell)):
-        value = cell
-    else:
-        value = [_converted(member) for member in cell]
+def native_value(cell: Any, nested: bool = False) -> Any:
+    """Convert a typed cell to a property value. Raises ``ValueError`` if it cannot be one.
+
+    With ``nested`` it may be a map or any list. Integers beside Floats in a flat list become Floats
+    all the same, as they do in a column.
+    """
     try:
-        return property_value(value)
+        value = _converted(cell)
+        is_numbers = nested and type(value) is list and _NUMBERS.issuperset(map(type, value))
+        return property_value(value, nested and not is_numbers)
     except GraphError as error:
         raise ValueError(str(error)) from None
+    except RecursionError:
+        raise ValueError("its maps or lists are too deep") from None
 
 
 def _converted(cell: Any) -> Any:
     if type(cell) in PLAIN_TYPES:
         return cell
+    if type(cell) is list:
+        return cell if PLAIN_TYPES.issuperset(map(type, cell)) else list(map(_converted, cell))
+    if type(cell) is dict:
+        return {key: _converted(member) for key, member in cell.items()}
     if isinstance(cell, datetime.datetime):
         return DateTime.from_native(cell)
     if isinstance(cell, datetime.date):

@@ -20,8 +20,8 @@ import numpy as np
 
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.tables.csv_writer import new_path
-from rayft.actors.tools.transfer.typed_lists import member_texts
-from rayft.actors.tools.transfer.typed_text import text_of, type_of
+from rayft.actors.tools.transfer.typed_lists import json_notes, list_text, member_texts
+from rayft.actors.tools.transfer.typed_text import JSON, text_of, type_of
 from rayft.graph.values.number_vectors import is_driver_vector
 
 __all__ = ["ROWS", "ParquetWriter", "import_arrow"]
@@ -90,7 +90,7 @@ class ParquetWriter:
             self._write(file)
             file.writer.close()
             file.flush()
-        return []
+        return json_notes(kind for file in self._all for kind in file.types.values())
 
     def _add(
         self, key: tuple[str, ...], ids: dict[str, Any], properties: Mapping[str, Any]
@@ -169,6 +169,8 @@ def _cell(value: Any, kind: str) -> Any:
     """Convert a value for a Parquet column: it stays, or becomes text or a list of texts."""
     if kind.removesuffix("[]") in _NATIVE or isinstance(value, bytes):
         return value
+    if kind == JSON:
+        return list_text(value, raw=True)[0]
     if is_driver_vector(value):
         return list(map(int if kind == _LONG_VECTOR else float, value.to_native()))
     texts = member_texts(value)

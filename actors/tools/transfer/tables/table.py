@@ -34,6 +34,7 @@ class Table:
     is_typed_in = False  # whether people typed the cells, so that text may stand for a number
     decimal_is_unknown = False  # whether 1.234 may as well be a whole number
     is_counted = True
+    allows_nested = False  # whether the database that it goes to stores maps and nested lists
     null_marks: frozenset[str] = frozenset()  # if the format has its own, so that no others count
     part = ""  # the name of the sheet or table, in a file that can have several
     primary_key: tuple[str, ...] = ()

@@ -168,7 +168,7 @@ class TypeGuess:
             return
         for line, cell in zip(lines.tolist(), cells, strict=True):
             try:
-                native_value(cell)
+                native_value(cell, self._table.allows_nested)
             except ValueError as error:
                 self.unstorable = f"in row {line}: {error}"
                 return

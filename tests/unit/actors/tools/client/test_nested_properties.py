@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
+from datetime import date
 from pathlib import Path
 from typing import Any
 
@@ -135,9 +137,76 @@ def test_a_dump_creates_the_same_graph(db: rayft.Database, docs: rayft.Database)
     assert rows(db, shown) == rows(docs, shown)
 
 
+def test_a_branch_has_its_own_indexes_on_parts(
+    db: rayft.Database, docs: rayft.Database, tmp_path: Path
+) -> None:
+    docs.query("CREATE INDEX zip FOR (p:Person) ON (p.address.zip)")
+    docs.query("UNWIND range(1, 50) AS i CREATE (:Person {address: {zip: i}})")
+    db.query("CREATE BRANCH work FROM docs")
+    db.use("docs@work").query("MATCH (p:Person {id: 1}) SET p.address.zip = 99")
+    db.backup(tmp_path / "all.backup", branches=True)
+    with rayft.open() as other:
+        other.restore(tmp_path / "all.backup", branches=True)
+        search = "MATCH (p:Person) WHERE p.address.zip = 99 RETURN p.id"
+        assert rows(other.use("docs@work"), search) == [(1,)]
+    diff = "CALL rayft.branch.diff() YIELD after RETURN after.properties"
+    db.use("docs@work").query("CREATE INDEX FOR (p:Person) ON (p.a.b)")
+    assert (["a.b"],) in rows(db.use("docs@work"), diff)
+
+
+ROWS = [
+    {"id": 1, "address": {"city": "Split", "zip": 21000}, "visits": [{"days": [1, 2]}]},
+    {"id": 2, "address": {"city": "Zadar", "zip": None}, "visits": [{"days": []}, None]},
+]
+
+
+@pytest.mark.parametrize("form", ["frame", "networkx", "json", "jsonl", "parquet"])
+def test_an_import_keeps_objects_whole_only_with_the_option(
+    db: rayft.Database, docs: rayft.Database, tmp_path: Path, form: str
+) -> None:
+    path = tmp_path / f"guests.{form}"
+    path.write_text(json.dumps(ROWS) if form == "json" else "\n".join(map(json.dumps, ROWS)))
+    if form == "parquet":
+        table = pytest.importorskip("pyarrow").Table.from_pylist(ROWS)
+        pytest.importorskip("pyarrow.parquet").write_table(table, path)
+
+    def load(target: rayft.Database) -> Any:
+        if form == "networkx":
+            graph = pytest.importorskip("networkx").Graph()
+            graph.add_nodes_from((row["id"], row) for row in ROWS)
+            return target.import_networkx(graph, label="Guest")
+        if form == "frame":
+            return target.import_nodes(ROWS, "Guest", key="id")
+        return target.import_files(nodes={"Guest": path}, id="id")
+
+    with pytest.raises(rayft.RayftError, match=REMEDY):
+        load(db)
+    assert rows(db, "MATCH (n) RETURN n") == []
+    assert (load(docs).nodes_created, load(docs).nodes_created) == (2, 0)
+    found = rows(docs, "MATCH (n:Guest) RETURN properties(n) ORDER BY n.id")
+    assert found == [(row,) for row in ROWS]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "UNWIND [1, 2] AS i CALL (i) { CREATE (:Part {at: {i: i}}) } IN TRANSACTIONS",
+        "CALL apoc.periodic.iterate('RETURN 3 AS i', 'CREATE (:Part {at: {i: i}})', {})",
+    ],
+)
+def test_statements_that_commit_in_batches_have_the_option(docs: rayft.Database, text: str) -> None:
+    docs.query(text)
+    assert rows(docs, "MATCH (n:Part) RETURN sum(n.at.i)") == [(3,)]
+
+
+def test_rows_without_a_key_are_found_again(docs: rayft.Database) -> None:
+    frame = [{"at": {"b": date(2024, 2, 29), "a": [1, 2.5]}}, {"at": [1, 2.5]}]
+    assert [docs.import_nodes(frame, "Visit").nodes_created for _ in range(2)] == [2, 0]
+
+
 def test_nothing_nested_enters_a_log_of_format_4() -> None:
     cluster = LittleCluster(1, newest_format=4, queries=QuerySettings(nested_properties=True))
-    cluster.write("CREATE ({flat: [1]})")
+    cluster.write("CREATE ({flat: [point({x: 1, y: 2}), point({latitude: 1, longitude: 2})]})")
     change = encode_change(AlterDatabase("neo4j", nested_properties=True))
     for reply in (
         cluster.ask(Autocommit, "CREATE ({a: {b: 1}})"),

@@ -16,7 +16,7 @@ from rayft.actors.tools.transfer.files import find_files
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.options import Options
 from rayft.actors.tools.transfer.mapping.proposal import propose
-from rayft.graph.engine import Engine, Transaction
+from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import IdAllocator, Root
 
@@ -48,6 +48,7 @@ class Graph:
         self.ids = IdAllocator(0, 0)
         self.done: set[str] = set()
         self.crash = 0
+        self.limits = QueryLimits()
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         if name in self.done:
@@ -76,7 +77,9 @@ class Graph:
 
     def _rows(self, text: str, parameters: dict[str, Any]) -> list[list[Any]]:
         now = DateTime(2024, 1, 1)
-        transaction = Transaction(ENGINE, self.root, self.ids, now=now, random=Random(1))
+        transaction = Transaction(
+            ENGINE, self.root, self.ids, now=now, random=Random(1), limits=self.limits
+        )
         try:
             rows = transaction.run(ENGINE.prepare(text), parameters).rows()
         except GraphError as error:

@@ -17,7 +17,7 @@ import pytest
 from bolt_cluster import BoltCluster
 from graph_stand_in import Crash
 from neo4j.exceptions import ClientError
-from test_round_trip import NAMES, VALUES
+from test_round_trip import NAMES, NESTED_VALUES, VALUES
 
 from rayft.actors.cli.export_command import export
 from rayft.actors.cli.import_command import import_files
@@ -219,6 +219,23 @@ def test_what_cannot_be_copied_is_said_first(
         assert "`taken`" in said and target.contents() == [[], []]
     run(source.address, "--yes", status=1)
     assert target.contents() == source.contents()
+
+
+def test_nested_values_are_copied_into_a_database_with_the_option(
+    source: Database, target: Database, run: Run
+) -> None:
+    option = "ALTER DATABASE neo4j SET OPTION nestedProperties"
+    try:
+        source(f"{option} true")
+        source(f"CREATE (:A {{m: {NESTED_VALUES['plain map']}, l: [1, 2.5, date()]}})")
+        source("CREATE INDEX part FOR (n:A) ON (n.m.a)")
+        assert run(source.address, status=1).count("SET OPTION nestedProperties true") == 3
+        target(f"{option} true")
+        run(source.address)
+        assert (target.contents(), target.schema()) == (source.contents(), source.schema())
+    finally:
+        source(f"{option} false")
+        target(f"{option} false")
 
 
 def test_a_second_copy_needs_a_flag(source: Database, target: Database, run: Run) -> None:

@@ -19,6 +19,7 @@ from rayft.actors.tools.transfer.script_runner import ScriptRunner
 from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
 from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.engine import QueryLimits
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.values.number_vectors import NumberVector
 
@@ -75,13 +76,28 @@ VALUES = {
     "uuids": "[uuid('9e32e8b5-6f8c-4c8c-b0d2-0f6f1c3a5d7e')]",
     "nothing": "[]",
 }
+NESTED_VALUES = {
+    "all in a map": f"{{{', '.join(f'{cypher_name(n)}: {v}' for n, v in VALUES.items())}}}",
+    "all in a list": f"[{', '.join(VALUES.values())}, null]",
+    "empty map": "{}",
+    "plain map": "{a: [1, 2.0, true, null], `=b;\\`: {c: '\"\\n'}}",
+    "numbers": "[1, 2.5]",
+    "only null": "[null]",
+    "like a typed value": "[{`$type`: 'date', `$value`: '2024-02-29'}]",
+}
 NAMES = ("A b", "=B", "C:D;", "it's", '"Q"', "`", "a\nb", "E,F", "Ü", "1", "\\", " blank ", "null")
+
+
+def empty() -> Graph:
+    graph = Graph()
+    graph.limits = QueryLimits(nested_properties=True)
+    return graph
 
 
 def filled() -> Graph:
     """A node and a relationship with all values, and others with each name."""
-    graph = Graph()
-    pairs = ", ".join(f"{cypher_name(name)}: {text}" for name, text in VALUES.items())
+    graph, values = empty(), VALUES | NESTED_VALUES
+    pairs = ", ".join(f"{cypher_name(name)}: {text}" for name, text in values.items())
     graph.run(f"CREATE (a:All {{{pairs}}})-[r:HAS]->(b) SET r = properties(a)", {})
     for name in NAMES:
         graph.run(
@@ -110,15 +126,16 @@ def encoded(properties: Mapping[str, Any]) -> list[tuple[str, bytes]]:
     return sorted((name, encode_value(value)) for name, value in properties.items())
 
 
-def as_driver_gives(properties: Mapping[str, Any]) -> dict[str, Any]:
+def as_driver_gives(value: Any) -> Any:
+    if isinstance(value, Mapping):
+        return {key: as_driver_gives(member) for key, member in value.items()}
+    if type(value) is list:
+        return list(map(as_driver_gives, value))
+    if not isinstance(value, NumberVector):
+        return value
     vector = pytest.importorskip("neo4j.vector")  # of version 6
     kinds = ("i8", "i16", "i32", "i64", "f32", "f64")
-    return {
-        name: vector.Vector(value.to_native(), kinds[value.kind])
-        if isinstance(value, NumberVector)
-        else value
-        for name, value in properties.items()
-    }
+    return vector.Vector(value.to_native(), kinds[value.kind])
 
 
 def written(graph: Graph, form: str, folder: Path) -> Path:
@@ -144,11 +161,12 @@ def write(graph: Graph, writer: GraphWriter) -> None:
         writer.node(key, labels, as_driver_gives(properties))
     for start, end, kind, properties in relationships(graph):
         writer.relationship(start, end, kind, as_driver_gives(properties))
-    writer.finish()
+    has_cells = isinstance(writer, CsvWriter | ParquetWriter | GraphMLWriter)
+    assert any("as JSON text" in note for note in writer.finish()) == has_cells
 
 
 def read(path: Path) -> Graph:
-    graph = Graph()
+    graph = empty()
     if path.suffix == ".cypher":
         runner = ScriptRunner(graph, path)
         runner.run(lambda: None)
