@@ -180,7 +180,7 @@ def element_of(value: Any, key: Any, context: Context) -> Any:
                 f"Cannot index a List with a {semantics.type_name(key)}: give an Integer."
             )
         return value[key] if -len(value) <= key < len(value) else None
-    if isinstance(value, (dict, NodeRef, RelationshipRef)):
+    if isinstance(value, (dict, NodeRef, RelationshipRef, Node, Relationship)):
         if not isinstance(key, str):
             raise CypherTypeError(
                 f"Cannot access a {semantics.type_name(value)} with a "

@@ -37,6 +37,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
 )
 from rayft.graph.storage.writes.growth import growth_bytes
+from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -242,6 +243,8 @@ def map_of(value: Any, root: GraphReads) -> Mapping[str, Any] | None:
         return cast(Mapping[str, Any], root.node_properties(value.id))
     if type(value) is RelationshipRef:
         return cast(Mapping[str, Any], root.relationship_properties(value.id))
+    if isinstance(value, Node | Relationship):  # a virtual one
+        return dict(value.items())
     raise CypherTypeError(
         f"Properties must be given as a map, a node or a relationship, but got {value!r}."
     )

@@ -81,6 +81,7 @@ _SHOWN: Final = {
     "SCHEMA INFO": "schema info",
     "SETTING": "settings",
     "SETTINGS": "settings",
+    "TRIGGER INFO": "triggers",
     "TRIGGERS": "triggers",
     "SERVERS": "servers",
     "STORAGE INFO": "storage info",

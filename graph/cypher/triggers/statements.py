@@ -12,6 +12,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.literals import cypher_name
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.prepared import Prepared
@@ -72,22 +73,26 @@ def _with_parameters(statement: str, names: Collection[str]) -> str:
     """Write the variables with these names as parameters."""
     tokens = tokenize(statement)
     text, ends = tokens.text, dict(zip(tokens.starts, tokens.ends, strict=True))
-    replacements: dict[int, str] = {}
+    edits: dict[int, tuple[int, str]] = {}  # by where each begins: its end, and the new text
+    imports: set[int] = set()
     for node in all_nodes(parse(text)):  # parents come first
-        if isinstance(node, s.Variable) and node.name in names and node.position in ends:
-            replacements.setdefault(node.position, f"${node.name}")
+        if isinstance(node, s.Variable) and node.name in names:
+            if node.position in ends and node.position not in imports:
+                edits.setdefault(node.position, (ends[node.position], f"${node.name}"))
         elif isinstance(node, s.ProjectionItem) and node.name in names:
             if node.expression != s.Variable(node.name):
                 raise _declared(node.name)
             if not node.aliased:
-                replacements[node.expression.position] = f"${node.name} AS {node.name}"
-        elif isinstance(node, s.CallSubquery):  # an import needs a variable, so it stays one
-            replacements |= {each.position: each.name for each in node.imports or ()}
+                position = node.expression.position
+                edits[position] = ends[position], f"${node.name} AS {node.name}"
+        elif isinstance(node, s.CallSubquery) and node.imports:  # a parameter is not imported
+            imports.update(each.position for each in node.imports)
+            kept = [cypher_name(each.name) for each in node.imports if each.name not in names]
+            edits[node.imports[0].position] = ends[node.imports[-1].position], ", ".join(kept)
         elif getattr(node, "variable", None) in names:
             raise _declared(node.variable)
-    for position, replacement in sorted(replacements.items(), reverse=True):
-        if replacement.startswith("$"):
-            text = text[:position] + replacement + text[ends[position] :]
+    for start, (end, replacement) in sorted(edits.items(), reverse=True):
+        text = text[:start] + replacement + text[end:]
     return text
 
 

@@ -184,13 +184,24 @@ def test_a_wrong_definition_is_refused(statement: str, reason: bytes) -> None:
 
 def test_a_predefined_variable_is_known_everywhere_and_trigger_is_still_a_name() -> None:
     statement = (
-        "WITH createdVertices WITH 1 AS one CALL { RETURN size(`createdVertices`) AS n } "
+        "WITH createdVertices WITH 1 AS one "
+        "CALL (createdVertices, one) { RETURN size(`createdVertices`) * one AS n } "
         "WITH n, createdVertices AS createdVertices "
         "FOREACH (v IN createdVertices | SET v.n = n, v.createdVertices = 'createdVertices')"
     )
     bench = Bench(trigger("BEFORE", statement), "CREATE trigger = (:A)-[:R]->(:A)")
     assert bench.rows("MATCH (a:A) RETURN a.n, a.createdVertices") == [(2, "createdVertices")] * 2
-    assert bench.rows("SHOW TRIGGERS YIELD statement") == [statement]
+    assert bench.rows("SHOW TRIGGER INFO YIELD statement") == [statement]
+
+
+@pytest.mark.parametrize("phase", PHASES)
+def test_a_deleted_entity_can_be_copied(phase: str) -> None:
+    statement = (
+        "UNWIND deletedVertices + deletedEdges AS x CREATE (g:Gone) SET g = x, g.b = x['a'] * 2"
+    )
+    bench = Bench("CREATE ({a: 1})-[:R {a: 2}]->()", trigger(phase, statement, "DELETE"))
+    bench.do("MATCH (n {a: 1}) DETACH DELETE n")
+    assert bench.rows("MATCH (g:Gone) RETURN g.a, g.b ORDER BY g.a") == [(1, 2), (2, 4)]
 
 
 def test_a_trigger_fires_for_the_writes_behind_it_in_its_own_batch() -> None:
