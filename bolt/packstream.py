@@ -46,19 +46,13 @@ class Structure:
 # Called with a tag and its fields; makes the value that stands for the structure.
 StructureHook = Callable[[int, list[Any]], Any]
 
-_read_i8 = Struct(">b").unpack_from
-_read_i16 = Struct(">h").unpack_from
-_read_i32 = Struct(">i").unpack_from
-_read_i64 = Struct(">q").unpack_from
-_read_f64 = Struct(">d").unpack_from
 _read_u16 = Struct(">H").unpack_from
 _read_u32 = Struct(">I").unpack_from
 
-_INTS: dict[int, tuple[Callable[..., tuple[Any, ...]], int]] = {
-    0xC8: (_read_i8, 1),
-    0xC9: (_read_i16, 2),
-    0xCA: (_read_i32, 4),
-    0xCB: (_read_i64, 8),
+# By marker: what reads a number at the place of its marker, and the length of both.
+_NUMBERS: dict[int, tuple[Callable[..., tuple[Any, ...]], int]] = {
+    marker: (Struct(form).unpack_from, Struct(form).size)
+    for marker, form in {0xC1: ">xd", 0xC8: ">xb", 0xC9: ">xh", 0xCA: ">xi", 0xCB: ">xq"}.items()
 }
 # The low two bits of a sized marker give the width of its size: 1, 2 or 4 bytes.
 _STRINGS = (0xD0, 0xD1, 0xD2)
@@ -213,6 +207,9 @@ def _unpack(data: bytes, at: int, depth: int, reading: _Reading) -> tuple[Any, i
         if stop > reading.end:
             raise IndexError
         return data[at + 1 : stop].decode(), stop
+    if marker in _NUMBERS:
+        read, length = _NUMBERS[marker]
+        return read(data, at)[0], at + length
     if marker >= 0xF0:
         return marker - 0x100, at + 1
     if marker < 0xA0:
@@ -227,12 +224,11 @@ def _unpack(data: bytes, at: int, depth: int, reading: _Reading) -> tuple[Any, i
 def _unpack_marked(
     data: bytes, at: int, marker: int, depth: int, reading: _Reading
 ) -> tuple[Any, int]:
-    """Read a value whose marker is between C0 and EF."""
-    if marker in _INTS:
-        read, width = _INTS[marker]
-        return read(data, at)[0], at + width
-    if marker == _FLOAT:
-        return _read_f64(data, at)[0], at + 8
+    """Read a value other than a number whose marker is between C0 and EF."""
+    if marker in _STRINGS or marker in _BYTES:
+        start, stop = _sized(data, at, marker, reading.end)
+        raw = data[start:stop]
+        return (raw if marker in _BYTES else raw.decode()), stop
     if marker == 0xC0:
         return None, at
     if marker == 0xC3:
@@ -243,10 +239,6 @@ def _unpack_marked(
         if at + 16 > reading.end:
             raise IndexError
         return UUID(bytes=data[at : at + 16]), at + 16
-    if marker in _STRINGS or marker in _BYTES:
-        start, stop = _sized(data, at, marker, reading.end)
-        raw = data[start:stop]
-        return (raw if marker in _BYTES else raw.decode()), stop
     if marker in _LISTS:
         count, at = _size(data, at, marker)
         return _unpack_list(data, at, count, depth, reading)
@@ -322,7 +314,12 @@ def _unpack_map(
             key = data[start:at].decode()
         else:
             raise PackStreamError(f"a map key at byte {at} is not a string (marker {marker:02x})")
-        entries[key], at = _unpack(data, at, below, reading)
+        if (marker := data[at]) in _NUMBERS:
+            read, length = _NUMBERS[marker]
+            (entries[key],) = read(data, at)
+            at += length
+        else:
+            entries[key], at = _unpack(data, at, below, reading)
     return entries, at
 
 
