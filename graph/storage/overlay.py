@@ -16,6 +16,8 @@ from functools import partial
 from heapq import merge
 from typing import Any
 
+from msgspec import Struct
+
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.base.nested_values import values_at
@@ -42,16 +44,13 @@ class NeedsRootError(Exception):
     """An overlay cannot perform an operation, and must be replaced by a real root."""
 
 
-class _Entities:
+class _Entities(Struct):
     """An overlay's changes to nodes, or to relationships."""
 
-    __slots__ = ("created", "deleted", "fresh", "values")
-
-    def __init__(self) -> None:
-        self.created: dict[int, Any] = {}  # of a relationship: its type, source and target
-        self.deleted: set[int] = set()
-        self.fresh: set[int] = set()  # created by a step that has not been taken from the overlay
-        self.values: dict[int, dict[str, Any]] = {}  # of every changed entity; None: removed
+    created: dict[int, Any] = {}  # of a relationship: its type, source and target
+    deleted: set[int] = set()
+    fresh: set[int] = set()  # created by a step that has not been taken from the overlay
+    values: dict[int, dict[str, Any]] = {}  # of every changed entity; None: removed
 
 
 class Overlay:

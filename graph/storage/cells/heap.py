@@ -162,10 +162,12 @@ class Heap:
 
     def string(self, text: str) -> int:
         """Return the heap number of a string, adding the string if it is new."""
+        entered = self._entered
         code = self.codes.get(text)
         if code is None:
             with self._lock:
-                code = self.codes.get(text)
+                if self._entered != entered:  # somebody else may have added it meanwhile
+                    code = self.codes.get(text)
                 if code is None:
                     code = self._append(text)
                     self.codes.add(text, code)

@@ -49,8 +49,9 @@ def surely_valid(root: IndexReads, changes: Sequence[EntityChange], partial: boo
     if not root.schema.constraints:
         return True
     is_only_unique = partial or not root.schema.has_required
-    if is_only_unique and (claims := _claims_of_creations(root.schema, changes)) is not None:
-        return len({*claims}) == len(claims) and not any(starmap(root.lookup_key, claims))
+    claims = _claims_of_creations(root.schema, changes) if is_only_unique else None
+    if claims is not None and _are_free(root, claims):
+        return True
     entities = _outcomes(root, changes)
     if not entities:
         return True
@@ -73,10 +74,10 @@ def _claims_of_creations(
 ) -> list[tuple[Index, Key]] | None:
     """The unique keys of new nodes; None if anything else may concern a constraint.
 
-    They need no look at the graph. A deletion matters only if it frees one of them.
+    They need no look at the graph. What only frees keys, as a deletion does, is not heeded.
     """
-    labels, keys, types, _ = schema.guarded
-    claims, deletes = [], False
+    labels, keys, types, relationship_keys = schema.guarded
+    claims = []
     for change in changes:
         if type(change) is NodeValue:
             if change.key in keys:
@@ -88,14 +89,19 @@ def _claims_of_creations(
                     key = index.key([*map(value_of, index.info.top_keys)]) if index.unique else None
                     if complete(key):
                         claims.append((index, key))
-        elif type(change) is NodeDeleted:
-            deletes = True
-        elif type(change) is LabelAdded or type(change) is LabelRemoved:
-            if change.label in labels:
+        elif type(change) is NewRelationship:
+            if change.type in types:
                 return None
-        elif types and (type(change) is not NewRelationship or change.type in types):
+        elif type(change) is RelationshipValue:
+            if change.key in relationship_keys:
+                return None
+        elif type(change) is LabelAdded and change.label in labels:
             return None
-    return None if deletes and claims else claims
+    return claims
+
+
+def _are_free(root: IndexReads, claims: list[tuple[Index, Key]]) -> bool:
+    return len({*claims}) == len(claims) and not any(starmap(root.lookup_key, claims))
 
 
 def references_hold(root: IndexReads, changes: Sequence[EntityChange], partial: bool) -> bool:

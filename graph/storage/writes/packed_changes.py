@@ -13,6 +13,8 @@ from __future__ import annotations
 
 import struct
 import zlib
+from dataclasses import fields
+from operator import attrgetter
 from typing import Any
 
 from msgspec import DecodeError, structs
@@ -41,11 +43,13 @@ _BYTES_MAX = 65_535
 _STEPS_MAX = 4_096
 _PLAIN = frozenset([type(None), bool, int, float, str])
 _VALUE_EXTENSION = 1
+# All that a write set takes into the log besides its steps.
+_annexes = attrgetter(*[f.name for f in fields(WriteSet) if f.compare and f.name != "steps"])
 
 
 def pack(write_set: WriteSet) -> bytes | None:
     """The packed form of a write set; None if it is large, or has more than single changes."""
-    if len(write_set.steps) > _STEPS_MAX or write_set != WriteSet(write_set.steps, []):
+    if len(write_set.steps) > _STEPS_MAX or any(_annexes(write_set)):
         return None
     changes: list[Any] = write_set.steps.copy()
     for place, change in enumerate(changes):

@@ -138,7 +138,9 @@ class Written(Struct):
     _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # of each statement
     _steps: int = 0
     _merged: int = 0
-    _merged_nodes: KeySet | None = None  # the ids of the nodes that MERGE has created
+    # The ids of the nodes that the first ``_merged_steps`` steps of MERGEs have created.
+    _merged_nodes: KeySet | None = None
+    _merged_steps: int = 0
     # The ids of the nodes and relationships that the first ``_touched_steps`` steps have written.
     _touched: KeySet | None = None
     _touched_steps: int = 0
@@ -148,10 +150,11 @@ class Written(Struct):
         new, start = whole, self._steps
         if self._steps:
             new = WriteSet(whole.steps[self._steps :], whole.merged[self._merged :])
+        merged_start = self._merged
         self._steps, self._merged = len(whole.steps), len(whole.merged)
         entities = conflict_keys(new)
-        if new.merged:
-            entities = self._with_merges(entities, new)
+        if merged_start and new.merged:
+            entities = self._with_merges(entities, whole.merged, merged_start)
         unique = unique_keys(self.root, new)
         if start and (rekeying := rekeying_steps(self.root.schema, new.steps)):
             unique = self._with_rekeyed(unique, WriteSet(rekeying), whole.steps, start)
@@ -176,11 +179,16 @@ class Written(Struct):
         columns = WriteSet([*rekeying.operations])
         return KeySet(unique, unique_keys(stored_root(self.work.root), columns)).joined()
 
-    def _with_merges(self, entities: ConflictKeys, new: WriteSet) -> ConflictKeys:
+    def _with_merges(self, entities: ConflictKeys, merged: list[Step], start: int) -> ConflictKeys:
         """Add the keys of MERGEs to nodes that the MERGE of an earlier statement has created."""
         nodes = self._merged_nodes = self._merged_nodes or KeySet()
-        keys = KeySet(entities)
-        for step in new.merged if nodes else ():
+        for step in merged[self._merged_steps : start]:
+            if isinstance(step, NewNode):
+                nodes.add({step.id})
+            elif isinstance(step, CreateNodes):
+                nodes.add(distinct(step.ids))
+        keys, self._merged_steps = KeySet(entities), start
+        for step in merged[start:] if nodes else ():
             if isinstance(step, NewRelationship):
                 ends = (step.source, step.target), (step.target, step.source)
                 keys.add({merged_at(end) for end, other in ends if other in nodes})
@@ -188,11 +196,6 @@ class Written(Struct):
                 for near, far in (step.sources, step.targets), (step.targets, step.sources):
                     found = distinct(merged_at(near[nodes.contains_each(far)]))
                     keys.add(found if len(found) > SET_KEYS_MAX else set(found.tolist()))
-        for step in new.merged:
-            if isinstance(step, NewNode):
-                nodes.add({step.id})
-            elif isinstance(step, CreateNodes):
-                nodes.add(distinct(step.ids))
         return keys.joined()
 
     def joined(self) -> tuple[ConflictKeys, ConflictKeys]:
