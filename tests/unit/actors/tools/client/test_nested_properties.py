@@ -15,6 +15,7 @@ import rayft
 from rayft.actors.database.databases.changes import AlterDatabase, encode_change
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.requests import ChangeDatabases
+from rayft.graph.cypher.literals import shown
 from tests.make_request import Autocommit
 
 ADDRESS = {"city": "Split", "lines": [["a", 1], None, 2.5], "more": {"none": None}}
@@ -49,6 +50,12 @@ def in_split(db: rayft.Database) -> list[tuple[Any, ...]]:
     return rows(
         db, "MATCH (p:Person)-[r]->() WHERE p.address.city = 'Split' RETURN p.address, r.at"
     )
+
+
+def test_the_guide_runs(db: rayft.Database) -> None:
+    page = (Path(__file__).parents[5] / "docs/guides/nested-values.md").read_text()
+    *_, last = [rows(db, line) for line in page.split("```")[1].splitlines()[1:]]
+    assert f"| {shown(last[0][0])} |" in page
 
 
 def test_the_option_belongs_to_one_database(db: rayft.Database, docs: rayft.Database) -> None:
