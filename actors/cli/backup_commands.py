@@ -33,7 +33,6 @@ from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
 from rayft.actors.database.storage.backup_manifest import Job, Wanted
 from rayft.actors.tools.backup import choosing
-from rayft.actors.tools.backup.catalog import log_heads, outline_of
 from rayft.actors.tools.backup.files import (
     BackupRefused,
     ShowProgress,
@@ -42,6 +41,7 @@ from rayft.actors.tools.backup.files import (
 )
 from rayft.actors.tools.backup.incremental import IncrementalBackup
 from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.listing import log_heads, outline_of
 from rayft.actors.tools.backup.locations import Location, location_of, resolve
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.tools.backup.point_in_time import (

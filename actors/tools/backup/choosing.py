@@ -12,15 +12,15 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.tools.backup.catalog import (
+from rayft.actors.tools.backup.file_names import made_at
+from rayft.actors.tools.backup.files import BackupRefused, temporary_file
+from rayft.actors.tools.backup.listing import (
     Heads,
     backup_heads,
     backup_outlines,
     clusters_of,
     log_heads,
 )
-from rayft.actors.tools.backup.file_names import made_at
-from rayft.actors.tools.backup.files import BackupRefused, temporary_file
 from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.point_in_time import (
     Plan,

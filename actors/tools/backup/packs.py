@@ -24,8 +24,8 @@ from typing import NamedTuple
 
 from rayft.actors.database.storage.packed_blocks import PackedBlock, split_records
 from rayft.actors.database.storage.snapshot_file import FileReader, file_pieces, read_parts
-from rayft.actors.tools.backup.catalog import READS_AT_ONCE
 from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.listing import READS_AT_ONCE
 from rayft.actors.tools.backup.locations import Location
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import NAME_BYTES

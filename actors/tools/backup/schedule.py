@@ -17,13 +17,13 @@ from prometheus_client import CollectorRegistry, Counter, Gauge, start_http_serv
 from rayft.actors.base.addresses import parse_address
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import Job
-from rayft.actors.tools.backup.catalog import (
-    backup_outlines,
-    log_heads,
-)
 from rayft.actors.tools.backup.file_names import made_at
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.listing import (
+    backup_outlines,
+    log_heads,
+)
 from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.log_archive import INTERVAL_SECONDS, LogArchiver
 from rayft.actors.tools.backup.pruning import prune

@@ -13,9 +13,9 @@ from pathlib import Path
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import Job, Wanted
-from rayft.actors.tools.backup.catalog import backup_heads, log_heads
 from rayft.actors.tools.backup.incremental import IncrementalBackup
 from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.listing import backup_heads, log_heads
 from rayft.actors.tools.backup.locations import Location, location_of
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.tools.backup.point_in_time import chains_of

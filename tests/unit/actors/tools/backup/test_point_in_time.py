@@ -41,11 +41,11 @@ from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.messages import EntryKind
 from rayft.actors.raft.ready import HardState, Restored, SnapshotMark
 from rayft.actors.tools.backup import log_archive
-from rayft.actors.tools.backup.catalog import backup_outlines, log_heads
 from rayft.actors.tools.backup.choosing import latest_moment
 from rayft.actors.tools.backup.file_names import name_at
 from rayft.actors.tools.backup.files import BackupRefused, inspect_backup
 from rayft.actors.tools.backup.leases import Lease
+from rayft.actors.tools.backup.listing import backup_outlines, log_heads
 from rayft.actors.tools.backup.locations import Location, location_of
 from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.actors.tools.backup.point_in_time import (

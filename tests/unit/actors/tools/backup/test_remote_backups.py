@@ -16,9 +16,9 @@ from bolt_cluster import BoltCluster
 from rayft.actors.cli.backup_commands import backup, restore
 from rayft.actors.database.storage.log_file import LogHead, write_log_file
 from rayft.actors.tools.backup import remote
-from rayft.actors.tools.backup.catalog import log_heads
 from rayft.actors.tools.backup.file_names import log_name_at
 from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.listing import log_heads
 from rayft.actors.tools.backup.locations import location_of
 from rayft.actors.tools.backup.point_in_time import chains_of
 
