@@ -22,7 +22,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax.commands import (
     Action,
     CreateBranch,
@@ -43,17 +43,17 @@ __all__ = ["BRANCH_FORMS"]
 _SECONDS: Final = {"SECOND": 1, "MINUTE": 60, "HOUR": 3_600, "DAY": 86_400}
 
 
-def _parent(reader: Reader, keyword: str = "FROM") -> Text | None:
+def _parent(reader: CommandReader, keyword: str = "FROM") -> Text | None:
     return reader.dashed_name() if reader.accept(keyword) else None
 
 
-def _name(reader: Reader, condition: str) -> tuple[Text, Text | None, bool]:
+def _name(reader: CommandReader, condition: str) -> tuple[Text, Text | None, bool]:
     """Read the branch and its parent, with ``condition`` before or behind the parent."""
     name, has_condition = reader.dashed_name(), reader.accept(condition)
     return name, _parent(reader), has_condition or reader.accept(condition)
 
 
-def _create(reader: Reader) -> Action:
+def _create(reader: CommandReader) -> Action:
     name, parent, if_not_exists = _name(reader, "IF NOT EXISTS")
     replaces = "REPLACE" in reader.keywords
     if replaces and if_not_exists:
@@ -66,7 +66,7 @@ def _create(reader: Reader) -> Action:
     return CreateBranch(name, parent, replaces, if_not_exists, count, _SECONDS[unit], as_of)
 
 
-def _merge(reader: Reader) -> Action:
+def _merge(reader: CommandReader) -> Action:
     name, parent = reader.dashed_name(), _parent(reader, "INTO")
     if not reader.accept("ON CONFLICT"):
         return MergeBranch(name, parent)
@@ -74,18 +74,18 @@ def _merge(reader: Reader) -> Action:
     return MergeBranch(name, parent, reader.expect("BRANCH", "PARENT").lower())
 
 
-def _reset_database(reader: Reader) -> Action:
+def _reset_database(reader: CommandReader) -> Action:
     name = reader.dashed_name()
     reader.expect("TO")
     return ResetDatabase(name, reader.text())
 
 
-def _erase(reader: Reader) -> Action:
+def _erase(reader: CommandReader) -> Action:
     reader.expect("OF")
     return ErasePast(reader.dashed_name())
 
 
-def _erase_deleted(reader: Reader) -> Action:
+def _erase_deleted(reader: CommandReader) -> Action:
     return EraseDeletedData(reader.dashed_name() if reader.accept("FROM") else None)
 
 

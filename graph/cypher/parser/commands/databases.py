@@ -28,7 +28,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax import Parameter
 from rayft.graph.cypher.syntax.commands import (
     Action,
@@ -56,12 +56,12 @@ __all__ = ["DATABASE_FORMS"]
 _SHOWN_NAMES: Final = {"DEFAULT": ("neo4j",), "HOME": ("",)}
 
 
-def _show(reader: Reader) -> Action:
+def _show(reader: CommandReader) -> Action:
     names = () if reader.at_selection() else reader.list_of(reader.dashed_name)
     return ShowDatabases(_SHOWN_NAMES.get(reader.keywords[1], names))
 
 
-def _create(reader: Reader) -> Action:
+def _create(reader: CommandReader) -> Action:
     name = reader.dashed_name()
     action = CreateDatabase(name, *_if_taken(reader))
     while True:
@@ -80,7 +80,7 @@ def _create(reader: Reader) -> Action:
     return action
 
 
-def _if_taken(reader: Reader) -> tuple[bool, bool]:
+def _if_taken(reader: CommandReader) -> tuple[bool, bool]:
     """Read IF NOT EXISTS; return whether the command says OR REPLACE, and whether it says that."""
     replaces, if_not_exists = "REPLACE" in reader.keywords, reader.accept("IF NOT EXISTS")
     if replaces and if_not_exists:
@@ -88,7 +88,7 @@ def _if_taken(reader: Reader) -> tuple[bool, bool]:
     return replaces, if_not_exists
 
 
-def _alter(reader: Reader) -> Action:
+def _alter(reader: CommandReader) -> Action:
     action = AlterDatabase(reader.dashed_name(), reader.accept("IF EXISTS"))
     options: list[DatabaseOption] = []
     while True:
@@ -114,13 +114,13 @@ def _alter(reader: Reader) -> Action:
     return replace(action, options=tuple(options))
 
 
-def _start_or_stop(reader: Reader) -> Action:
+def _start_or_stop(reader: CommandReader) -> Action:
     name = reader.dashed_name()
     _skip_wait(reader)
     return StartDatabase(name) if reader.keywords[0] in ("START", "RESUME") else StopDatabase(name)
 
 
-def _drop(reader: Reader) -> Action:
+def _drop(reader: CommandReader) -> Action:
     name, if_exists = reader.dashed_name(), reader.accept("IF EXISTS")
     with_aliases = not reader.accept("RESTRICT") and reader.accept("CASCADE")
     if with_aliases:
@@ -132,20 +132,20 @@ def _drop(reader: Reader) -> Action:
     return DropDatabase(name, if_exists, with_aliases)
 
 
-def _rename(reader: Reader) -> Action:
+def _rename(reader: CommandReader) -> Action:
     name = reader.dashed_name()
     reader.expect("TO")
     return RenameDatabase(name, reader.dashed_name())
 
 
-def _language(reader: Reader) -> int:
+def _language(reader: CommandReader) -> int:
     version = reader.integer("5 or 25")
     if version not in (5, 25):
         reader.error(f"Invalid Cypher version '{version}'")
     return version
 
 
-def _options(reader: Reader) -> tuple[DatabaseOption, ...] | Parameter:
+def _options(reader: CommandReader) -> tuple[DatabaseOption, ...] | Parameter:
     def option() -> DatabaseOption:
         key = reader.parser.any_name("the name of an option")
         reader.expect(":")
@@ -159,7 +159,7 @@ def _options(reader: Reader) -> tuple[DatabaseOption, ...] | Parameter:
     return options
 
 
-def _value(reader: Reader) -> Text | int:
+def _value(reader: CommandReader) -> Text | int:
     parser = reader.parser
     if reader.next_is("TRUE", "FALSE"):
         return reader.expect("TRUE", "FALSE") == "TRUE"
@@ -170,7 +170,7 @@ def _value(reader: Reader) -> Text | int:
     return reader.text()
 
 
-def _skip_topology(reader: Reader) -> None:
+def _skip_topology(reader: CommandReader) -> None:
     """Skip the numbers of primaries and secondaries, since every server has every database."""
     while True:
         _ = reader.text() if reader.next_is("parameter") else reader.integer("a number of servers")
@@ -179,7 +179,7 @@ def _skip_topology(reader: Reader) -> None:
             return
 
 
-def _skip_wait(reader: Reader) -> None:
+def _skip_wait(reader: CommandReader) -> None:
     """Skip WAIT or NOWAIT, since a change is always complete when its command returns."""
     if not reader.accept("NOWAIT") and reader.accept("WAIT") and not reader.at_end():
         reader.integer("a number of seconds")
@@ -190,33 +190,33 @@ def _skip_wait(reader: Reader) -> None:
 # --- Aliases --------------------------------------------------------------------------------------
 
 
-def _create_alias(reader: Reader) -> Action:
+def _create_alias(reader: CommandReader) -> Action:
     name = reader.dashed_name()
     replaces, if_not_exists = _if_taken(reader)
     reader.expect("FOR DATABASE")
     return CreateAlias(name, _target(reader), replaces, if_not_exists)
 
 
-def _alter_alias(reader: Reader) -> Action:
+def _alter_alias(reader: CommandReader) -> Action:
     name, if_exists = reader.dashed_name(), reader.accept("IF EXISTS")
     reader.expect("SET DATABASE TARGET")
     return AlterAlias(name, _target(reader), if_exists)
 
 
-def _target(reader: Reader) -> Text:
+def _target(reader: CommandReader) -> Text:
     target = reader.dashed_name()
     if reader.next_is("AT", "USER", "PASSWORD", "DRIVER", "PROPERTIES"):
         reader.error("An alias stands for a database of this cluster, and has no properties")
     return target
 
 
-def _drop_alias(reader: Reader) -> Action:
+def _drop_alias(reader: CommandReader) -> Action:
     action = DropAlias(reader.dashed_name(), reader.accept("IF EXISTS"))
     reader.expect("FOR DATABASE")
     return action
 
 
-def _show_aliases(reader: Reader) -> Action:
+def _show_aliases(reader: CommandReader) -> Action:
     name = None if reader.next_is("FOR") else reader.dashed_name()
     reader.expect("FOR DATABASES", "FOR DATABASE")
     return ShowAliases(name)
@@ -225,7 +225,7 @@ def _show_aliases(reader: Reader) -> Action:
 # --- Backups --------------------------------------------------------------------------------------
 
 
-def _restore(reader: Reader) -> Action:
+def _restore(reader: CommandReader) -> Action:
     reader.error("RESTORE DATABASE needs the name of a step")
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final, NoReturn
 
-from rayft.graph.cypher.parser.commands.reader import Form, Reader, UnquotedError
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form, UnquotedError
 from rayft.graph.cypher.syntax.commands import Action, FreeMemory, NoEffect
 
 __all__ = ["FOREIGN_FORMS"]
@@ -25,7 +25,7 @@ def _accepted(keywords: str, *columns: str, rows: tuple[tuple[str, ...], ...] = 
 def _refused(advice: str, *keywords: str, code: str = _ARGUMENT_ERROR) -> list[Form]:
     """Make secret forms that are refused with ``advice``; they may hold credentials."""
 
-    def refuse(reader: Reader) -> NoReturn:
+    def refuse(reader: CommandReader) -> NoReturn:
         raise UnquotedError(f"{advice} Nothing was changed.", code=code)
 
     return [Form(each, refuse, secret=True) for each in keywords]
@@ -37,14 +37,14 @@ def _spelled(ours: str, *keywords: str) -> list[Form]:
     )
 
 
-def _analyze(reader: Reader) -> Action:
+def _analyze(reader: CommandReader) -> Action:
     """Read ANALYZE GRAPH, which has no effect because the planner's counts are current."""
     while not reader.at_end():
         reader.parser.at += 1
     return NoEffect(("label", "property", "num estimation nodes", "num groups", "avg group size"))
 
 
-def _global_edge_index(reader: Reader) -> Action:
+def _global_edge_index(reader: CommandReader) -> Action:
     """Accept the index that Memgraph makes for time to live. ENABLE TTL has its own here."""
     parser = reader.parser
     if all(map(parser.accept, ("ON", ":", "("))) and parser.any_name("a property key") == "ttl":

@@ -15,8 +15,8 @@ from rayft.graph.cypher.parser.commands.current_database import CURRENT_DATABASE
 from rayft.graph.cypher.parser.commands.databases import DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.foreign import FOREIGN_FORMS
 from rayft.graph.cypher.parser.commands.reader import (
+    CommandReader,
     Form,
-    Reader,
     UnquotedError,
     spellings,
     word_at,
@@ -89,7 +89,7 @@ def _read(parser: Parser, keywords: Keywords, mode: Mode) -> Command | None:
     form = _FORMS[keywords]
     assert form is not None, "_keywords gives only those of a form"
     parser.at += len(keywords)
-    reader = Reader(parser, form, keywords)
+    reader = CommandReader(parser, form, keywords)
     if mode is not Mode.RUN and keywords[0] not in ("SHOW", "TERMINATE"):
         reader.error(f"Leave {mode.value} out: among commands, only SHOW and TERMINATE have plans")
     action = form.read(reader)

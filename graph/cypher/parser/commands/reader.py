@@ -16,7 +16,7 @@ from rayft.graph.errors import CypherSyntaxError
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
-__all__ = ["Form", "Reader", "UnquotedError", "spellings", "word_at"]
+__all__ = ["CommandReader", "Form", "UnquotedError", "spellings", "word_at"]
 
 T = TypeVar("T")
 
@@ -34,7 +34,7 @@ class Form:
     """
 
     keywords: str
-    read: Callable[[Reader], Action | None]
+    read: Callable[[CommandReader], Action | None]
     usage: str = ""
     secret: bool = False
 
@@ -59,7 +59,7 @@ def word_at(tokens: Tokens, at: int) -> str:
     return "name" if tokens.text[tokens.starts[at]] == "`" else tokens.values[at].upper()
 
 
-class Reader:
+class CommandReader:
     """Reads the rest of a command that began with ``keywords``."""
 
     def __init__(self, parser: Parser, form: Form, keywords: tuple[str, ...]) -> None:

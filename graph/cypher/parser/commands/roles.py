@@ -18,7 +18,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from rayft.graph.cypher.parser.commands.reader import Form, Reader, spellings
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form, spellings
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.syntax.commands import (
     Action,
@@ -88,7 +88,7 @@ def _unsupported(what: str, remedy: str) -> CypherSyntaxError:
     return CypherSyntaxError(f"{what} is not supported here. {remedy}. Nothing was done.")
 
 
-def _create(reader: Reader) -> Action:
+def _create(reader: CommandReader) -> Action:
     if "IMMUTABLE" in reader.keywords:
         raise _unsupported("IMMUTABLE", _UNSUPPORTED["IMMUTABLE"])
     name, if_not_exists = reader.identifier(), reader.accept("IF NOT EXISTS")
@@ -99,17 +99,17 @@ def _create(reader: Reader) -> Action:
     return CreateRole(name, original, replaces, if_not_exists)
 
 
-def _rename(reader: Reader) -> Action:
+def _rename(reader: CommandReader) -> Action:
     name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
     reader.expect("TO")
     return RenameRole(name, reader.identifier(), if_exists)
 
 
-def _drop(reader: Reader) -> Action:
+def _drop(reader: CommandReader) -> Action:
     return DropRole(reader.identifier(), reader.accept("IF EXISTS"))
 
 
-def _privileges(reader: Reader) -> Action:
+def _privileges(reader: CommandReader) -> Action:
     reader.parser.at -= len(reader.keywords) - 1  # ROLE MANAGEMENT ON has only chosen this form
     verb = reader.name = reader.keywords[0]
     if verb == "REVOKE" and reader.next_is("GRANT", "DENY"):
@@ -130,7 +130,7 @@ def _privileges(reader: Reader) -> Action:
     return replace(change, grantees=reader.list_of(reader.identifier))
 
 
-def _qualified(reader: Reader, change: ChangePrivileges) -> ChangePrivileges:
+def _qualified(reader: CommandReader, change: ChangePrivileges) -> ChangePrivileges:
     """Read the keys, labels, users or patterns that stand before ON."""
     match DEFINITIONS[change.action].qualifier:
         case Qualifier.KEYS:
@@ -148,7 +148,7 @@ def _qualified(reader: Reader, change: ChangePrivileges) -> ChangePrivileges:
     return change
 
 
-def _scoped(reader: Reader, change: ChangePrivileges, words: str) -> ChangePrivileges:
+def _scoped(reader: CommandReader, change: ChangePrivileges, words: str) -> ChangePrivileges:
     """Read ON and what follows it. ``words`` may mean one privilege for each scope."""
     reader.expect("ON")
     if reader.next_is("CIDR"):
@@ -171,7 +171,7 @@ def _scoped(reader: Reader, change: ChangePrivileges, words: str) -> ChangePrivi
     return change
 
 
-def _database_access(reader: Reader, verb: str) -> Action:
+def _database_access(reader: CommandReader, verb: str) -> Action:
     """Read Memgraph's GRANT, DENY or REVOKE DATABASE."""
     databases = _databases(reader)
     reader.expect("TO", "FROM")
@@ -191,18 +191,18 @@ def _database_access(reader: Reader, verb: str) -> Action:
     )
 
 
-def _databases(reader: Reader) -> tuple[Text, ...]:
+def _databases(reader: CommandReader) -> tuple[Text, ...]:
     return () if reader.accept("*") else reader.list_of(reader.dashed_name)
 
 
-def _names(reader: Reader) -> tuple[str, ...]:
+def _names(reader: CommandReader) -> tuple[str, ...]:
     """Read labels, types or keys; none for ``*``."""
     if reader.accept("*"):
         return ()
     return reader.list_of(lambda: reader.parser.any_name("a name or '*'"))
 
 
-def _pattern(reader: Reader) -> str:
+def _pattern(reader: CommandReader) -> str:
     """Read a name with dots and stars. A question mark needs backquotes."""
     parser, begin = reader.parser, reader.parser.at
     while parser.kinds[parser.at] in _IN_PATTERNS and (

@@ -23,7 +23,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax.commands import (
     Action,
     AddServer,
@@ -44,7 +44,7 @@ from rayft.graph.cypher.syntax.commands import (
 __all__ = ["SERVER_FORMS"]
 
 
-def _server_id(reader: Reader) -> int:
+def _server_id(reader: CommandReader) -> int:
     """Read a number, or the name of an instance that ends with one."""
     if reader.keywords[-1] != "INSTANCE":
         server_id = reader.integer("a server id")
@@ -59,7 +59,7 @@ def _server_id(reader: Reader) -> int:
     return server_id
 
 
-def _add(reader: Reader) -> Action:
+def _add(reader: CommandReader) -> Action:
     server_id = _server_id(reader)
     reader.expect("AT")
     address = reader.string()
@@ -67,7 +67,7 @@ def _add(reader: Reader) -> Action:
     return AddServer(server_id, address, kind == "LEARNER", kind == "WITNESS")
 
 
-def _add_with_config(reader: Reader) -> Action:
+def _add_with_config(reader: CommandReader) -> Action:
     def entry() -> tuple[str, str]:
         key = reader.string()
         reader.expect(":")
@@ -83,7 +83,7 @@ def _add_with_config(reader: Reader) -> Action:
     return AddServer(server_id, address)
 
 
-def _replace(reader: Reader) -> Action:
+def _replace(reader: CommandReader) -> Action:
     old_id = _server_id(reader)
     reader.expect("BY")
     server_id = _server_id(reader)
@@ -93,19 +93,19 @@ def _replace(reader: Reader) -> Action:
     return ReplaceServer(old_id, server_id, reader.string(), reader.accept("AS WITNESS"))
 
 
-def _transfer(reader: Reader) -> Action:
+def _transfer(reader: CommandReader) -> Action:
     server_id = _server_id(reader)
     reader.expect("TO")
     reader.expect("MAIN" if reader.keywords[-1] == "INSTANCE" else "LEADER")
     return TransferTo(server_id)
 
 
-def _with_id(action: Callable[[int], Action]) -> Callable[[Reader], Action]:
+def _with_id(action: Callable[[int], Action]) -> Callable[[CommandReader], Action]:
     return lambda reader: action(_server_id(reader))
 
 
-def _information(action: Action) -> Callable[[Reader], Action]:
-    def read(reader: Reader) -> Action:
+def _information(action: Action) -> Callable[[CommandReader], Action]:
+    def read(reader: CommandReader) -> Action:
         reader.accept("ON CURRENT DATABASE")
         return action
 

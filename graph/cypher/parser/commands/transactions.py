@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.syntax import Variable
 from rayft.graph.cypher.syntax.commands import (
     Action,
@@ -34,7 +34,7 @@ _STEPS: Final = [
 ]
 
 
-def _steps(reader: Reader) -> Action | None:
+def _steps(reader: CommandReader) -> Action | None:
     steps: list[TransactionStep] = []
     keywords: str | None = reader.name
     while keywords is not None:
@@ -53,7 +53,7 @@ def _steps(reader: Reader) -> Action | None:
     return ShowTransactions(tuple(steps)) if reader.at_end() else None
 
 
-def _ids(reader: Reader) -> tuple[Text | Variable | None, ...]:
+def _ids(reader: CommandReader) -> tuple[Text | Variable | None, ...]:
     def one() -> Text | Variable | None:
         if reader.accept("NULL"):
             return None
@@ -70,7 +70,7 @@ def _ids(reader: Reader) -> tuple[Text | Variable | None, ...]:
     return ids
 
 
-def _outcome(reader: Reader) -> Action:
+def _outcome(reader: CommandReader) -> Action:
     return ShowOutcome(reader.text(), reader.text() if reader.accept("SINCE") else None)
 
 

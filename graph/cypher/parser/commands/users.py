@@ -29,7 +29,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from rayft.graph.cypher.parser.commands.reader import Form, Reader
+from rayft.graph.cypher.parser.commands.reader import CommandReader, Form
 from rayft.graph.cypher.parser.commands.roles import ROLE_FORMS
 from rayft.graph.cypher.syntax.commands import (
     Action,
@@ -54,7 +54,7 @@ from rayft.graph.cypher.syntax.commands import (
 __all__ = ["USER_FORMS"]
 
 
-def _create(reader: Reader) -> Action:
+def _create(reader: CommandReader) -> Action:
     name, if_not_exists = reader.identifier(), reader.accept("IF NOT EXISTS")
     if reader.accept("IDENTIFIED BY"):
         settings = UserSettings(reader.text(), change_required=False)
@@ -65,7 +65,7 @@ def _create(reader: Reader) -> Action:
     return CreateUser(name, settings, "REPLACE" in reader.keywords, if_not_exists)
 
 
-def _alter(reader: Reader) -> Action:
+def _alter(reader: CommandReader) -> Action:
     name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
     if not reader.accept("REMOVE HOME DATABASE"):
         return AlterUser(name, _settings(reader), if_exists)
@@ -73,13 +73,13 @@ def _alter(reader: Reader) -> Action:
     return AlterUser(name, replace(settings, home=settings.home or ""), if_exists)
 
 
-def _set_main_database(reader: Reader) -> Action:
+def _set_main_database(reader: CommandReader) -> Action:
     home = reader.dashed_name()
     reader.expect("FOR")
     return AlterUser(reader.identifier(), UserSettings(home=home))
 
 
-def _settings(reader: Reader) -> UserSettings:
+def _settings(reader: CommandReader) -> UserSettings:
     """Read one or more SET clauses."""
     settings, in_braces = UserSettings(), False
     while reader.accept("SET"):
@@ -103,7 +103,7 @@ def _settings(reader: Reader) -> UserSettings:
     return settings
 
 
-def _password(reader: Reader, settings: UserSettings) -> UserSettings:
+def _password(reader: CommandReader, settings: UserSettings) -> UserSettings:
     encrypted = not reader.accept("PLAINTEXT") and reader.accept("ENCRYPTED")
     reader.expect("PASSWORD")
     if not reader.next_is("CHANGE"):
@@ -114,14 +114,14 @@ def _password(reader: Reader, settings: UserSettings) -> UserSettings:
     return settings
 
 
-def _alter_own_password(reader: Reader) -> Action:
+def _alter_own_password(reader: CommandReader) -> Action:
     reader.expect("SET PASSWORD FROM")
     old = reader.text()
     reader.expect("TO")
     return ChangeOwnPassword(old, reader.text())
 
 
-def _set_password(reader: Reader) -> Action:
+def _set_password(reader: CommandReader) -> Action:
     if reader.expect("FOR", "TO") == "FOR":
         name = reader.identifier()
         reader.expect("TO")
@@ -131,29 +131,29 @@ def _set_password(reader: Reader) -> Action:
     return ChangeOwnPassword(reader.text(), new)
 
 
-def _rename(reader: Reader) -> Action:
+def _rename(reader: CommandReader) -> Action:
     name, if_exists = reader.identifier(), reader.accept("IF EXISTS")
     reader.expect("TO")
     return RenameUser(name, reader.identifier(), if_exists)
 
 
-def _drop(reader: Reader) -> Action:
+def _drop(reader: CommandReader) -> Action:
     return DropUser(reader.identifier(), reader.accept("IF EXISTS"))
 
 
-def _grant(reader: Reader) -> Action:
+def _grant(reader: CommandReader) -> Action:
     roles = reader.list_of(reader.identifier)
     reader.expect("TO")
     return GrantRoles(roles, reader.list_of(reader.identifier))
 
 
-def _revoke(reader: Reader) -> Action:
+def _revoke(reader: CommandReader) -> Action:
     roles = reader.list_of(reader.identifier)
     reader.expect("FROM")
     return RevokeRoles(roles, reader.list_of(reader.identifier))
 
 
-def _show_users(reader: Reader) -> Action:
+def _show_users(reader: CommandReader) -> Action:
     with_auth = reader.accept("WITH AUTH")
     if _as_commands(reader):
         return ShowUserCommands(with_auth)
@@ -164,24 +164,24 @@ def _show_users(reader: Reader) -> Action:
     return ShowPrivileges(_names_before_privileges(reader), (), _command_form(reader))
 
 
-def _show_roles(reader: Reader) -> Action:
+def _show_roles(reader: CommandReader) -> Action:
     if not reader.at_selection() and not reader.next_is("WITH", "AS"):
         return ShowPrivileges((), _names_before_privileges(reader), _command_form(reader))
     with_users = reader.accept("WITH USERS") or reader.accept("WITH USER")
     return ShowRoles("POPULATED" in reader.keywords, with_users, _as_commands(reader))
 
 
-def _names_before_privileges(reader: Reader) -> tuple[Text, ...]:
+def _names_before_privileges(reader: CommandReader) -> tuple[Text, ...]:
     names = reader.list_of(reader.identifier)
     reader.expect("PRIVILEGES", "PRIVILEGE")
     return names
 
 
-def _as_commands(reader: Reader) -> bool:
+def _as_commands(reader: CommandReader) -> bool:
     return reader.accept("AS COMMANDS") or reader.accept("AS COMMAND")
 
 
-def _command_form(reader: Reader) -> str:
+def _command_form(reader: CommandReader) -> str:
     """Read AS [REVOKE] COMMANDS, and return GRANT or REVOKE; empty if that is not next."""
     if _as_commands(reader):
         return "GRANT"
