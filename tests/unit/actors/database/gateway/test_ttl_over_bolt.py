@@ -11,6 +11,7 @@ from bolt_cluster import BoltCluster
 
 import rayft
 from rayft.actors.base import formats
+from rayft.actors.cli.import_command import import_files
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.gateway.connections.metrics import Metrics
@@ -63,11 +64,23 @@ def test_an_opened_database_catches_up_with_the_guides_example(tmp_path: Path) -
     with rayft.open(tmp_path) as db:
         for statement in page.partition("```cypher\n")[2].partition("```")[0].splitlines():
             db.query(statement).consume()
-        db.query("CREATE GLOBAL EDGE INDEX ON :(ttl)").consume()  # as in Memgraph's dumps
         db.query("ENABLE TTL EVERY '1s'").consume()
         db.query("CREATE (:TTL {ttl: timestamp() + 500})").consume()
     with rayft.open(tmp_path) as db:
         eventually(lambda: db.query(COUNT).data() == [{"count": 1}], "the expiry")
         assert db.query("SHOW TTL YIELD state, nodes, relationships").data() == [
             {"state": "enabled", "nodes": 1, "relationships": 1}
+        ]
+
+
+def test_a_script_with_memgraphs_statements_is_imported(tmp_path: Path) -> None:
+    script = tmp_path / "graph.cypherl"
+    script.write_text(
+        "CREATE (:TTL {ttl: 1});\nCREATE INDEX ON :`TTL`(`ttl`);\n"
+        'CREATE GLOBAL EDGE INDEX ON :(`ttl`);\nENABLE TTL EVERY "1d2h" AT "03:00:00";\nSTOP TTL;\n'
+    )
+    with rayft.open(tmp_path / "data") as db:
+        assert import_files([str(script), "--address", db.serve()]) == 0
+        assert db.query("SHOW TTL YIELD state, every, at").data() == [
+            {"state": "stopped", "every": "1d2h", "at": "03:00:00"}
         ]

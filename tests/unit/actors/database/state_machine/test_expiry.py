@@ -13,12 +13,10 @@ from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.state_machine import expiry
-from rayft.actors.database.state_machine.commit.pipeline import Pipeline, Write
 from rayft.actors.database.storage.backup_file import LogPlace, write_graph
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
-from rayft.graph.errors import GraphError
 from tests.unit.actors.database.state_machine.test_branches import TRIAL, Branches, rows
 from tests.unit.actors.database.state_machine.test_many_databases import NAMES, code, values
 
@@ -266,22 +264,37 @@ def test_it_frees_a_full_quota_and_a_full_disk(bench: Expiring) -> None:
     assert bench.counts() == [0, 0]
 
 
-def test_a_node_that_cannot_be_deleted_holds_up_no_other(
-    bench: Expiring, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    def refuse(self: Pipeline, write: Write, *_: object) -> None:
-        if not self.database.head.has_node(0):
-            raise GraphError("The first node must stay.")
+@pytest.mark.parametrize("phase", ["BEFORE", "AFTER"])
+def test_a_trigger_sees_each_expiry_once(bench: Expiring, phase: str) -> None:
+    bench.do(
+        "one",
+        "UNWIND range(10, 39) AS i CREATE (:TTL {name: toString(i), ttl: i})",
+        f"CREATE TRIGGER audit ON () DELETE {phase} COMMIT EXECUTE "
+        "UNWIND deletedVertices AS gone CREATE ({name: 'was ' + gone.name})",
+    )
+    bench.sweep()
+    bench.commit_one()
+    bench.restart()
+    bench.wait()
+    bench.leader.machine.sweep(bench.now)
+    bench.settle()
+    assert bench.names("one") == [f"was {number}" for number in range(10, 40)]
 
-    bench.do("one", f"UNWIND range(1, 30) AS i {OLD}")
-    with monkeypatch.context() as patch:
-        patch.setattr(Pipeline, "_check_quota", refuse)
-        bench.wait()
-        failures = bench.item("failures")
-        bench.wait()
-        assert bench.counts() == [1, 0] and bench.item("failures") == failures > 0
+
+def test_a_node_that_a_trigger_keeps_holds_up_no_other(bench: Expiring) -> None:
+    bench.do(
+        "one",
+        "UNWIND range(0, 29) AS i CREATE (:TTL {ttl: i})",
+        "CREATE TRIGGER keep ON () DELETE BEFORE COMMIT EXECUTE "
+        "UNWIND deletedVertices AS gone CREATE ({inverse: 1 / gone.ttl})",
+    )
+    bench.wait()
+    failures = bench.item("failures")
+    bench.wait()
+    assert bench.item("nodes_deleted") == 29 and bench.item("failures") == failures > 0
+    bench.do("one", "DROP TRIGGER keep")
     bench.wait(expiry.RETRY_SECONDS)
-    assert bench.counts() == [0, 0]
+    assert bench.item("nodes_deleted") == 30
 
 
 def test_idle_databases_are_neither_opened_nor_written(bench: Expiring) -> None:
