@@ -63,6 +63,7 @@ __all__ = [
     "NEWEST",
     "OLDEST",
     "OLDEST_PEER",
+    "PACKED_WRITE_SETS",
     "REPAIR",
     "STANDBY_REPORTS",
     "TIME_TO_LIVE",
@@ -106,6 +107,8 @@ STANDBY_REPORTS = 5
 TRIGGERS = 5
 # From here on a schema may have time to live, and a role the privilege for it.
 TIME_TO_LIVE = 5
+# From here on the log and the past may hold small write sets as MessagePack.
+PACKED_WRITE_SETS = 5
 # From here on graphs are stored in version 3 (``graph/storage/DESIGN.md``).
 COMPACT_ROOTS = 5
 

@@ -44,9 +44,6 @@ from rayft.graph.storage.writes.packed_changes import pack
 
 __all__ = ["HeadLost", "Held", "Locked", "Part", "Pipeline", "Write", "check_size"]
 
-# The format (``formats.py``) from which on the log may have the packed form of write sets.
-_PACKED_SINCE = 5
-
 
 class Part(Struct):
     """A write set with its conflict keys, its unique keys, and its bytes if they are known."""
@@ -121,7 +118,7 @@ class Pipeline:
     def commit(self, write: Write) -> None:
         """Enter a write, or raise ``GraphError``, or what says to wait, and change nothing."""
         self._check_conflicts(write)
-        names_bytes = catalog_bytes(self.database.head)
+        names_bytes = self.database.record.memory_bytes_max and catalog_bytes(self.database.head)
         is_large = write.applied is not None and write.execute is None
         triggers = self.database.head.triggers if write.fires_triggers else NO_TRIGGERS
         try:
@@ -198,7 +195,7 @@ class Pipeline:
             formats.require(formats.TIME_TO_LIVE, self._replica.format, "Time to live")
         if self._replica.format < formats.TRIGGERS and part.write_set.triggers:
             formats.require(formats.TRIGGERS, self._replica.format, "Triggers")
-        if not part.encoded and self._replica.format >= _PACKED_SINCE:
+        if not part.encoded and self._replica.format >= formats.PACKED_WRITE_SETS:
             part.encoded = pack(part.write_set) or b""
         part.encoded = part.encoded or encode(part.write_set)
         if part is write.parts[-1]:
