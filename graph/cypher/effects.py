@@ -98,6 +98,7 @@ _NODES: tuple[tuple[_Effects, tuple[type[p.Plan], ...]], ...] = (
     (_Effects(_nothing, True), (p.Apply, p.Optional, p.Recall, p.RollUp, p.SemiApply)),
     (_Effects(_types, True), (p.Degree, p.Expand, p.ShortestPath, p.VariableExpand)),
     (_Effects(_types, True), (p.RelationshipScan,)),
+    (_Effects(lambda scan: frozenset((_ANY_TYPE,)), True), (p.DynamicTypeScan,)),
     (_Effects(_index, True), (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)),
     (_Effects(_by_id, True), (p.IdSeek,)),
     (_Effects(lambda scan: frozenset((_ANY_NODE,)), True), (p.AllNodesScan,)),

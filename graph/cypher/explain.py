@@ -39,6 +39,7 @@ _NAMES: dict[type, str] = {
     p.VariableExpand: "VarLengthExpand(All)",
     p.NodeLabelScan: "NodeByLabelScan",
     p.DynamicLabelScan: "DynamicLabelNodeLookup",
+    p.DynamicTypeScan: "DynamicRelationshipTypeLookup",
     p.Update: "SetProperty",
     p.CountStore: "NodeCountFromCountStore",
 }

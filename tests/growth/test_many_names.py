@@ -105,6 +105,8 @@ LOCAL = [
     f"{ONE} CALL apoc.path.subgraphNodes(a, {{maxLevel: 2}}) YIELD node RETURN node",
     "MATCH (a:Person)-[r]->(b) RETURN a, r, type(r)",
     "MATCH ()-[r]->() RETURN count(r)",
+    "UNWIND ['KNOWS', 'LIKES'] AS name MATCH (a)-[r:$(name)]->() RETURN a",
+    "UNWIND ['Person'] AS name MATCH (a) WHERE name IN labels(a) RETURN a",
     f"{ONE} SET a.name = 'x', a.id = 99",
     f"{ONE} SET a = {{id: 3, k1: 1, k7: 'x'}}, a:L7, a['k' + a.id] = 2",
     "MATCH (a:Person) SET a += {k1: 1, new: 'x'}, a:$('L' + a.id % 5) RETURN keys(a), labels(a)",

@@ -53,7 +53,7 @@ def _expand(compiler: Compiler, plan: p.Expand, outer: Columns) -> tuple[Operato
             plan.types,
             plan.direction,
             plan.distinct_from,
-            None if plan.names is None else compiler.expression(plan.names.names, {}),
+            None if plan.names is None else compiler.expression(plan.names.names, columns),
         )
         if plan.target is not None:
             columns[plan.target] = Kind.NODE

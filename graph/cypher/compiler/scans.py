@@ -51,6 +51,15 @@ def _dynamic_label(
     return operator, {**columns, plan.variable: Kind.NODE}
 
 
+def _dynamic_type(
+    compiler: Compiler, plan: p.DynamicTypeScan, outer: Columns
+) -> tuple[Operator, Columns]:
+    source, columns = compiler.compile(plan.input, outer)
+    names = compiler.expression(plan.names, columns)
+    operator = labels.DynamicTypeOperator(source, plan.variable, names, plan.every)
+    return operator, {**columns, plan.variable: Kind.RELATIONSHIP}
+
+
 def _members(plan: Any, *keys: str, kind: str = RANGE) -> Members:
     return Members(plan.variable, plan.entity, plan.label, keys, kind)
 
@@ -135,6 +144,7 @@ METHODS: Methods = {
     p.NodeLabelScan: _nodes_scan,
     p.AccessUnion: _access_union,
     p.DynamicLabelScan: _dynamic_label,
+    p.DynamicTypeScan: _dynamic_type,
     p.IndexSeek: _index_seek,
     p.IndexIn: _index_in,
     p.IndexRange: _index_range,

@@ -8,6 +8,7 @@ stay below ``_EXPAND_ROWS_MAX`` but for a single node with more than that.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from itertools import pairwise
 from typing import Any
 
 import numpy as np
@@ -49,6 +50,10 @@ _EXPAND_ROWS_MAX = 1 << 17
 _FEW_ROWS = 1 << 10
 # What it costs to sort a relationship, if to compare its end costs 1.
 _SORTED = 4
+# So many pairs of nodes are sooner connected one by one.
+_FEW_PAIRS = 16
+# So many relationships are found and filtered in the time that one more expansion takes.
+_ROWS_PER_CALL = 64
 _FIRST: BoolArray = np.ones(1, dtype=np.bool_)
 
 Found = tuple[IntArray, IntArray, IntArray]  # positions, relationships, neighbours
@@ -149,19 +154,36 @@ class ExpandOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root, sizes = execution.context.root, page_sizes(execution)
-        types = self.types
         for given in growing(self.input.stream(execution), execution):
-            if self.names is not None and self.names.fixed(execution.context):
-                types = given_names(self.names.value(execution.context)) or None
             execution.budget.check()
-            chunk, ids = self._begin(given)
-            if not len(ids):
-                continue
-            for found in expand_pieces(root, ids, self.direction, types):
-                for page in pages(len(found[0]), sizes):
-                    output = self._output(chunk, *[array[page] for array in found])
-                    if output.length:
-                        yield output
+            for chunk, ids, types in self._by_types(execution, *self._begin(given)):
+                for found in expand_pieces(root, ids, self.direction, types):
+                    for page in pages(len(found[0]), sizes):
+                        output = self._output(chunk, *[array[page] for array in found])
+                        if output.length:
+                            yield output
+
+    def _by_types(
+        self, execution: Execution, chunk: Chunk, ids: IntArray
+    ) -> Iterator[tuple[Chunk, IntArray, tuple[str, ...] | None]]:
+        """Cut the rows where the types that they name change, unless all types are sooner read."""
+        context = execution.context
+        if not len(ids):
+            return
+        if self.names is None:
+            yield chunk, ids, self.types
+            return
+        if self.names.fixed(context):
+            yield chunk, ids, given_names(self.names.value(context)) or None
+            return
+        values = boxed(self.names.evaluate(chunk, context))
+        cuts = [0, *[n for n in range(1, len(ids)) if values[n] != values[n - 1]], len(ids)]
+        if context.root.degree(ids, self.direction, None).sum() < _ROWS_PER_CALL * len(cuts):
+            yield chunk, ids, None
+            return
+        for start, stop in pairwise(cuts):
+            execution.budget.check()
+            yield chunk.slice(start, stop), ids[start:stop], given_names(values[start]) or None
 
     def _begin(self, chunk: Chunk) -> tuple[Chunk, IntArray]:
         """The rows that have a node to begin with, and the nodes."""
@@ -293,11 +315,12 @@ def relationships_between(
     types: tuple[str, ...] | None,
 ) -> Iterator[tuple[IntArray, IntArray]]:
     """Find the relationships from each source to its target, as (positions, ids)."""
-    if not len(sources):
-        return
-    if len(sources) == 1:  # without the exact degrees, for which a hub may have to be walked
-        between, _ = root.connector(direction, types)(sources.item(), targets.item())
-        yield np.zeros(len(between), dtype=np.int64), np.array(between, dtype=np.int64)
+    if len(sources) <= _FEW_PAIRS:  # without the exact degrees, for which a hub may be walked
+        each = map(root.connector(direction, types), sources.tolist(), targets.tolist())
+        pairs = [(row, id) for row, (between, _) in enumerate(each) for id in between]
+        if pairs:
+            rows, relationships = np.array(pairs, dtype=np.int64).T.copy()
+            yield rows, relationships
         return
     opposite = _OPPOSITE[direction]
     degrees = root.degree(sources, direction, types)

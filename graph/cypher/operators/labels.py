@@ -1,37 +1,50 @@
-"""Nodes by labels that are values.
+"""Nodes by labels that are values, and relationships by such types.
 
-They are found by the ordinary scans and index lookups, run on each chunk of the input: one for each
-label. A node that has several of the labels is given by the first of them only, which is seen from
-its labels, so that nothing found needs to be remembered.
+Nodes are found by the ordinary scans and index lookups, run on each chunk of the input: one for
+each label. A node that has several of the labels is given by the first of them only, which is seen
+from its labels, so that nothing found needs to be remembered. Rows that ask for many different
+names share one scan.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
+from itertools import chain
 from typing import Any
 
 import numpy as np
 
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
-from rayft.graph.cypher.operators.base import ArgumentOperator, Execution, Operator, pick, slices
+from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
+    ArgumentOperator,
+    Execution,
+    Operator,
+    page_sizes,
+    pick,
+    slices,
+)
 from rayft.graph.cypher.operators.index_scans import IndexSeekOperator, Members
 from rayft.graph.cypher.operators.merge import index_for, row_keys
-from rayft.graph.cypher.operators.scans import NodeScanOperator
+from rayft.graph.cypher.operators.scans import NodeScanOperator, cross
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.adjacency import spans
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
-__all__ = ["DynamicLabelOperator"]
+__all__ = ["DynamicLabelOperator", "DynamicTypeOperator"]
 
 
 # So few rows are crossed with all nodes of a label, and the filter above tells them apart.
 _CROSSED_ROWS_MAX = 4
 # One scan of all nodes is better than a scan for each of more labels than this.
 _LABELS_MAX = 16
+# Rows that name more different labels or types are joined with one scan of all entities.
+_NAMES_MAX = 64
 
 
 def _any_label(root: GraphReads, ids: IntArray, labels: tuple[str, ...]) -> BoolArray:
@@ -80,7 +93,12 @@ class DynamicLabelOperator(Operator):
             if len(values) == 1:
                 yield from self._nodes(execution, chunk, given_names(values[0]))
                 continue
-            for names, rows in rows_by_names(values).items():
+            groups = rows_by_names(values)
+            if len(groups) > _NAMES_MAX and not self.values and set(map(len, groups)) == {1}:
+                wanted = {name: rows.tolist() for (name,), rows in groups.items()}
+                yield from _by_one_scan(execution, chunk, self.variable, Kind.NODE, wanted)
+                continue
+            for names, rows in groups.items():
                 yield from self._nodes(execution, chunk.take(rows, len(rows)), names)
 
     def _nodes(self, execution: Execution, chunk: Chunk, names: tuple[str, ...]) -> Iterator[Chunk]:
@@ -93,10 +111,11 @@ class DynamicLabelOperator(Operator):
             return
         index = index_for(root, names, self.values)
         rarest = min(names, key=counts_of(root).label_count) if names else None
-        for found in self._labelled(execution, chunk, rarest if index is None else index[0]):
+        first = rarest if index is None else index[0]
+        for found in self._labelled(execution, chunk, first):
             ids = found.columns[self.variable].data
             mask = np.ones(len(ids), dtype=np.bool_)
-            for label in names:
+            for label in set(names) - {first}:
                 mask &= root.has_label(ids, label)
             yield from _kept(found, mask)
 
@@ -154,3 +173,64 @@ class DynamicLabelOperator(Operator):
             yield from slices(
                 pick(chunk, np.array(rows, dtype=np.int64), {self.variable: found}), size
             )
+
+
+class DynamicTypeOperator(Operator):
+    """Relationships of the types that a value names. A filter above has the last word."""
+
+    __slots__ = ("every", "input", "names", "variable")
+
+    def __init__(self, input: Operator, variable: str, names: Compiled, every: bool) -> None:
+        self.input = input
+        self.variable = variable
+        self.names = names
+        self.every = every
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        for chunk in self.input.stream(execution):
+            wanted: dict[str | None, list[int]] = {}  # rows by type; all of no names is any type
+            for row, value in enumerate(boxed(self.names.evaluate(chunk, execution.context))):
+                for name in given_names(value) or (None,) * self.every:
+                    wanted.setdefault(name, []).append(row)
+            if len(wanted) > _NAMES_MAX:
+                yield from _by_one_scan(execution, chunk, self.variable, Kind.RELATIONSHIP, wanted)
+                wanted = {None: wanted[None]} if None in wanted else {}
+            for name, rows in wanted.items():
+                asking = chunk.take(np.array(rows, dtype=np.int64), len(rows))
+                for ids in _pages(execution, Kind.RELATIONSHIP, name):
+                    found = Chunk({self.variable: Vector(Kind.RELATIONSHIP, ids)}, len(ids))
+                    yield from cross(asking, found, execution.chunk_rows)
+
+
+def _by_one_scan(
+    execution: Execution, chunk: Chunk, variable: str, kind: Kind, wanted: Mapping[Any, list[int]]
+) -> Iterator[Chunk]:
+    """Join each entity with the rows that ``wanted`` has for one of its labels, or for its type."""
+    root, size = execution.context.root, execution.chunk_rows
+    for ids in _pages(execution, kind, None):
+        if kind is Kind.NODE:
+            places, sets = root.label_sets(ids)
+        else:
+            numbers, places = np.unique(root.relationship_types(ids), return_inverse=True)
+            sets = [(root.type_name(number),) for number in numbers.tolist()]
+        of_sets = [[row for name in names for row in wanted.get(name, ())] for names in sets]
+        rows, lengths = np.fromiter(chain(*of_sets), np.int64), np.array([*map(len, of_sets)])
+        starts, counts = (lengths.cumsum() - lengths)[places], lengths[places]
+        step = max(size // max(int(lengths.max()), 1), 1)  # many rows may ask for one name
+        for part in (slice(at, at + step) for at in range(0, len(ids), step)):
+            execution.budget.check()
+            if len(found := ids[part].repeat(counts[part])):
+                asking = rows[spans(starts[part], counts[part])]
+                yield pick(chunk, asking, {variable: Vector(kind, found)})
+
+
+def _pages(execution: Execution, kind: Kind, name: str | None) -> Iterator[IntArray]:
+    """Scan the nodes of a label or the relationships of a type, or all of them."""
+    root, sizes = execution.context.root, page_sizes(execution, FEW_ROWS)
+    scan = root.scan_nodes if kind is Kind.NODE else root.scan_relationships
+    start: int | None = 0
+    while start is not None:
+        execution.budget.check()
+        ids, start = scan(name, start, next(sizes))
+        if len(ids):
+            yield ids

@@ -36,7 +36,7 @@ class Expand(Plan):
     ``into``: the target is bound, keep only what leads there. ``distinct_from``: columns with
     the relationships (or lists of them) of the same MATCH, which must differ from this one.
     ``relationship`` or ``target`` ``None``: nobody asks for that column. ``names``: types that are
-    a value, the same for all rows, so that no others need to be walked; a filter checks them.
+    a value, so that no others need to be walked; a filter checks them.
     """
 
     input: Plan

@@ -60,6 +60,16 @@ class DynamicLabelScan(Plan):
 
 
 @dataclass(frozen=True, slots=True)
+class DynamicTypeScan(Plan):
+    """At least the relationships that pass ``:$all(names)``, or ``:$any`` without ``every``."""
+
+    input: Plan
+    variable: str
+    names: Expression
+    every: bool
+
+
+@dataclass(frozen=True, slots=True)
 class IndexSeek(Plan):
     """Finds the entities whose ``keys`` equal ``values``, through an index."""
 

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from rayft.graph.cypher.plan import (
     HIDDEN,
     AllNodesScan,
+    DynamicTypeScan,
     IdSeek,
     NodeLabelScan,
     Plan,
@@ -19,10 +20,11 @@ from rayft.graph.cypher.plan import (
 from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
 from rayft.graph.cypher.planner.indexes import IN_ROWS, AccessPath, index_paths
 from rayft.graph.cypher.planner.labels import label_share
-from rayft.graph.cypher.planner.pattern_graph import Edge
+from rayft.graph.cypher.planner.pattern_graph import Edge, named_types
 from rayft.graph.cypher.planner.predicates import members_of
 from rayft.graph.cypher.syntax import (
     Binary,
+    DynamicLabels,
     Expression,
     FunctionCall,
     HasLabels,
@@ -78,8 +80,8 @@ def best_access(
 def relationship_access(
     edge: Edge, predicates: list[Expression], bound: set[str], statistics: Statistics
 ) -> AccessPath | None:
-    """The best way to the relationships of a pattern by id or through an index, if any."""
-    if edge.many or edge.search or edge.names is not None or edge.left == edge.right:
+    """The best way to the relationships of a pattern by id, index or a named type, if any."""
+    if edge.many or edge.search or edge.left == edge.right:
         return None
     name = edge.variable
     usable = [p for p in predicates if name in free_variables(p) and not has_pattern(p)]
@@ -88,7 +90,17 @@ def relationship_access(
     paths = [*_by_id(name, usable, bound, Kind.RELATIONSHIP)]
     if len(edge.types) == 1:
         paths += index_paths(name, "relationship", edge.types[0], usable, bound, statistics)
+    if not paths and (named := named_types(edge, usable, bound)) is not None:
+        return _by_named_type(name, named, statistics)
     return min(paths, key=lambda path: path.rows, default=None)
+
+
+def _by_named_type(variable: str, named: DynamicLabels, statistics: Statistics) -> AccessPath:
+    def make(plan: Plan, rows: float) -> Plan:
+        return DynamicTypeScan(plan, variable, named.names, named.every, rows=rows)
+
+    rows = max(statistics.relationships * label_share(named, statistics), IN_ROWS)
+    return AccessPath(variable, rows, True, (), make, Kind.RELATIONSHIP)
 
 
 def _all_nodes(variable: str, statistics: Statistics) -> AccessPath:

@@ -9,23 +9,29 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.planner.context import Statistics, has_pattern
 from rayft.graph.cypher.syntax import (
     AnyLabel,
     Binary,
     DynamicLabels,
     Expression,
+    FunctionCall,
     HasLabels,
     LabelJunction,
     LabelName,
     LabelTerm,
+    ListLiteral,
+    Literal,
     MatchesLabels,
     NotLabel,
+    Parameter,
+    Property,
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import alternatives, conjuncts_of, joined, names_of
 
-__all__ = ["label_alternatives", "label_conjuncts", "label_share", "label_test"]
+__all__ = ["label_alternatives", "label_conjuncts", "label_share", "label_test", "named_by"]
 
 
 def label_conjuncts(predicate: Expression) -> list[Expression]:
@@ -50,6 +56,38 @@ def label_test(predicate: Expression) -> tuple[str, LabelTerm] | None:
     if isinstance(predicate, MatchesLabels):
         return predicate.subject.name, predicate.test
     return predicate.subject.name, joined("&", map(LabelName, predicate.labels))
+
+
+def named_by(predicate: Expression, subject: Variable) -> DynamicLabels | None:
+    """The labels or types that a predicate asks of ``subject`` by a value.
+
+    That is what ``x:$(value)``, ``value IN labels(x)``, ``type(x) = value`` and
+    ``type(x) IN values`` do. Only the first of them means exactly the same as the result.
+    """
+    if isinstance(predicate, MatchesLabels) and isinstance(test := predicate.test, DynamicLabels):
+        is_repeatable = not has_pattern(test) and not is_random(test)
+        return test if predicate.subject == subject and is_repeatable else None
+    if not isinstance(predicate, Binary) or predicate.operator not in ("=", "IN"):
+        return None
+    if predicate.left == FunctionCall("type", (subject,)):
+        value = predicate.right
+    elif predicate.right == FunctionCall(
+        "type" if predicate.operator == "=" else "labels", (subject,)
+    ):
+        value = predicate.left
+    else:
+        return None
+    given = value.items if isinstance(value, ListLiteral) else (value,)
+    if not all(map(_is_looked_up, given)):
+        return None
+    return DynamicLabels(FunctionCall("@names", (ListLiteral(given),)), False)
+
+
+def _is_looked_up(value: Expression) -> bool:
+    """Whether a value needs no computation, which could fail for rows that a filter never sees."""
+    while isinstance(value, Property):
+        value = value.subject
+    return isinstance(value, (Literal, Parameter, Variable))
 
 
 def label_alternatives(

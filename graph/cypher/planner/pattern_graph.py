@@ -15,21 +15,18 @@ from rayft.graph.cypher.planner.context import (
     rename_variables,
     rewrite,
 )
-from rayft.graph.cypher.planner.labels import label_test
+from rayft.graph.cypher.planner.labels import label_test, named_by
 from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
     DynamicLabels,
     Expression,
-    FunctionCall,
     HasLabels,
     Lambda,
-    ListLiteral,
     Literal,
     MapLiteral,
     MatchesLabels,
     NodePattern,
-    Parameter,
     PathMode,
     PathPattern,
     PathSearch,
@@ -83,7 +80,6 @@ class Edge:
     # What is repeated, if it is more than a relationship whose steps a test can judge.
     group: QuantifiedPath | None = None
     selector: PathSelector | None = None
-    names: DynamicLabels | None = None  # types that are a value, the same for all rows
     mode: PathMode | None = None
     clause: int = 0  # only relationships of one MATCH must differ
 
@@ -259,15 +255,13 @@ def narrows(predicate: Expression, edges: list[Edge]) -> bool:
     return exact and bool(types)
 
 
-def named_types(edge: Edge, graph: PatternGraph) -> DynamicLabels | None:
-    """The types that ``type(r) = $type`` or ``type(r) IN $types`` allows, if the edge has none."""
-    subject = FunctionCall("type", (Variable(edge.variable),))
-    for test in () if edge.types else graph.about(edge.variable):
-        if not isinstance(test, Binary) or test.left != subject or test.operator not in ("=", "IN"):
-            continue
-        given = test.right.items if isinstance(test.right, ListLiteral) else (test.right,)
-        if all(isinstance(each, (Literal, Parameter)) for each in given):
-            return DynamicLabels(FunctionCall("@names", (ListLiteral(given),)), False)
+def named_types(edge: Edge, tests: list[Expression], bound: set[str]) -> DynamicLabels | None:
+    """The types that a test allows by a value of the ``bound`` variables, if the edge has none."""
+    subject = Variable(edge.variable)
+    for test in () if edge.types else tests:
+        found = named_by(test, subject)
+        if found is not None and free_variables(found) <= bound:
+            return found
     return None
 
 

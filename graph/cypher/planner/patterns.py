@@ -81,7 +81,6 @@ from rayft.graph.cypher.planner.unions import best_relationship_start, best_star
 from rayft.graph.cypher.syntax import (
     Binary,
     Direction,
-    DynamicLabels,
     Expression,
     FunctionCall,
     HasLabels,
@@ -299,9 +298,6 @@ class PatternSolver:
             assert pattern.test is not None
             subject = Variable(name)
             self.inside.append(MatchesLabels(subject, pattern.test, position=pattern.position))
-            fixed = not free_variables(pattern.test) and not has_pattern(pattern.test)
-            if isinstance(pattern.test, DynamicLabels) and fixed:
-                edge.names = pattern.test
         return edge
 
     # ----------------------------------------------------------------- solving
@@ -584,7 +580,7 @@ class PatternSolver:
                 direction,
                 into,
                 distinct,
-                edge.names or (None if into else named_types(edge, self.graph)),
+                None if into else named_types(edge, self.graph.about(edge.variable), self.bound),
                 rows=rows,
             )
         self._bind(edge.variable, Kind.OBJECT if edge.many else Kind.RELATIONSHIP)
@@ -725,7 +721,7 @@ class PatternSolver:
                 continue
             if statistics.dangling:
                 return edge
-            if edge.names is not None:
+            if named_types(edge, self.graph.about(edge.variable), self.bound) is not None:
                 continue
             count, nodes = statistics.relationships_of(edge.types), start.rows
             if start.variable in (edge.left, edge.right):

@@ -2,8 +2,8 @@
 
 ``n:A|B`` is the union of the best way to an ``A`` and the best way to a ``B``: with an index on
 either, two lookups. So is ``[r:A|B]`` with an index on either type, and an OR of predicates
-(``disjunctions.py``). ``n:$(names)`` is looked up when the names are known. All these compete with
-the other ways by the rows that are expected.
+(``disjunctions.py``). ``n:$(names)`` and ``name IN labels(n)`` are looked up when the names are
+known. All these compete with the other ways by the rows that are expected.
 """
 
 from __future__ import annotations
@@ -29,11 +29,10 @@ from rayft.graph.cypher.planner.context import Statistics, free_variables, has_p
 from rayft.graph.cypher.planner.disjunctions import union_of, with_disjunctions
 from rayft.graph.cypher.planner.estimates import Estimates
 from rayft.graph.cypher.planner.indexes import equalities
-from rayft.graph.cypher.planner.labels import label_alternatives
+from rayft.graph.cypher.planner.labels import label_alternatives, named_by
 from rayft.graph.cypher.planner.pattern_graph import Edge, PatternGraph, flipped
 from rayft.graph.cypher.syntax import (
     Binary,
-    DynamicLabels,
     Expression,
     HasLabels,
     MatchesLabels,
@@ -59,11 +58,10 @@ def best_start(
     """The access path with the fewest expected rows, of these and of ``best_access``."""
     paths = [best_access(variable, labels, predicates, bound, statistics)]
     for predicate in predicates:
-        if isinstance(predicate, MatchesLabels) and not has_pattern(predicate):
-            paths.extend(_dynamic(variable, predicate, predicates, bound, statistics))
-        elif not isinstance(predicate, Binary) or predicate.operator != "OR":
-            continue
-        paths.extend(_union(variable, predicate, predicates, bound, statistics))
+        paths.extend(_dynamic(variable, predicate, predicates, bound, statistics))
+        is_or = isinstance(predicate, Binary) and predicate.operator == "OR"
+        if is_or or (isinstance(predicate, MatchesLabels) and not has_pattern(predicate)):
+            paths.extend(_union(variable, predicate, predicates, bound, statistics))
     best = min(paths, key=lambda path: path.rows)
 
     def branch(tests: list[Expression]) -> AccessPath:
@@ -150,10 +148,8 @@ def _dynamic(
     bound: set[str],
     statistics: Statistics,
 ) -> Iterator[AccessPath]:
-    if not isinstance(predicate, MatchesLabels) or predicate.subject != Variable(variable):
-        return
-    test = predicate.test
-    if not isinstance(test, DynamicLabels) or not free_variables(test.names) <= bound:
+    test = named_by(predicate, Variable(variable))
+    if test is None or not free_variables(test.names) <= bound:
         return
     found = equalities(variable, predicates, bound)
     equal = {key: value for key, (value, _) in found if not is_path(key)}
@@ -165,4 +161,5 @@ def _dynamic(
     # Nothing is known of the labels; an index is likely where properties are asked for.
     rows_expected = statistics.nodes * (0.01 if equal else 0.1)
     seek = bool(free_variables((test.names, *equal.values())))
-    yield AccessPath(variable, rows_expected, seek, (predicate,), make)
+    consumed = (predicate,) if isinstance(predicate, MatchesLabels) else ()
+    yield AccessPath(variable, rows_expected, seek, consumed, make)

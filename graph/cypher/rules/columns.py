@@ -88,7 +88,7 @@ class _Pruner:
         else:
             below -= {plan.target or ""} - {plan.source}
             target = target if target in needed else None
-        below -= {plan.relationship or ""}
+        below = below - {plan.relationship or ""} | _free(plan.names)
         return self.below(replace(plan, relationship=relationship, target=target), below)
 
     def variable_expand(self, plan: p.VariableExpand, needed: Names) -> p.Plan:
@@ -311,6 +311,7 @@ _VISITS: dict[type, Callable[[_Pruner, Any, Names], p.Plan]] = {
     p.NodeLabelScan: _Pruner.scan,
     p.AccessUnion: _Pruner.access_union,
     p.DynamicLabelScan: _Pruner.scan,
+    p.DynamicTypeScan: _Pruner.scan,
     p.IndexSeek: _Pruner.scan,
     p.IndexIn: _Pruner.scan,
     p.IndexRange: _Pruner.scan,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from random import Random
 from typing import Any
 
@@ -50,3 +51,34 @@ def test_the_schema_follows_a_change_of_a_rare_key() -> None:
     )
     change = "MATCH ()-[r]->() WITH r LIMIT 1 SET r.rare = "
     assert rows(LOAD, change + "1", types, change + "['a']", types) == [(["StringArray"],)]
+
+
+NAMED = (
+    "UNWIND range(0, 299) AS i CREATE (:N:$('L' + i % 90) {id: i})",
+    "MATCH (a:N), (b:N) WHERE b.id = a.id * 7 % 300 OR b.id = 0 "
+    "CREATE (a)-[:$('L' + (a.id + b.id) % 90)]->(b)",
+)
+
+
+@pytest.mark.parametrize("count", [1, 5, 100])
+@pytest.mark.parametrize(
+    ("pattern", "test"),
+    [
+        ("(x:$(name))", "name IN labels(x)"),
+        ("(x) WHERE name IN labels(x)", "name IN labels(x)"),
+        ("()-[x:$(name)]->()", "type(x) = name"),
+        ("()-[x:$any([name, 'L1'])]-()", "type(x) IN [name, 'L1']"),
+        ("()-[x:$all([name, 'L1'])]->()", "type(x) = name AND name = 'L1'"),
+        ("()-[x:$([])]->(:L3)", "true"),
+        ("()-[x]->() WHERE name = type(x)", "type(x) = name"),
+        ("()-[x]->() WHERE type(x) IN [name, null, 1, name]", "type(x) = name"),
+        ("(:N {id: 0})<-[x:$(name)]-()", "type(x) = name"),
+        ("(:N {id: i})-[x]-() WHERE type(x) = name", "type(x) = name"),
+    ],
+)
+def test_rows_find_entities_by_names_that_are_values(pattern: str, test: str, count: int) -> None:
+    names = f"UNWIND range(0, {count}) AS i WITH i, 'L' + i % 95 AS name"
+    plain = re.sub(r":\$\w*\(.*?\)| WHERE .*", "", pattern)
+    result = "RETURN i, id(x) ORDER BY i, id(x)"
+    expected = rows(*NAMED, f"{names} MATCH {plain} WITH * WHERE coalesce({test}) {result}")
+    assert expected and rows(*NAMED, f"{names} MATCH {pattern} {result}") == expected

@@ -232,7 +232,7 @@ def test_literals_share_a_plan_and_no_names() -> None:
 def test_types_that_are_values_walk_no_others() -> None:
     graph = Graph("CREATE (h:Hub)", "MATCH (h:Hub) UNWIND range(1, 9) AS i CREATE (h)-[:R]->()")
     graph.run("MATCH (h:Hub) CREATE (h)-[:S]->()")
-    text = "PROFILE MATCH (h:Hub)-[r:$($t)]->(m) RETURN m"
+    text = "PROFILE MATCH (h:Hub) LIMIT 1 MATCH (h)-[r:$($t)]->(m) RETURN m"
     for name, expected in (("R", 9), ("S", 1), ("T", 0)):
         result = graph.result(text, {"t": name})
         assert len(result.rows()) == expected
