@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
-from typing import Any
-
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators import (
@@ -142,14 +139,11 @@ def _merge(compiler: Compiler, plan: p.Merge, outer: Columns) -> tuple[Operator,
 
 
 def _merge_operator(plan: p.Merge, general: merge.MergeOperator) -> Operator:
-    if not plan.fast:
-        return general
     if plan.fast == "node":
-        fast: Any = merge.MergeNodeOperator
-    else:
-        fast = partial(merge.MergeRelationshipOperator, undirected=plan.undirected)
-    operator: Operator = MergeNamedOperator(general, fast) if plan.named else fast(general)
-    return operator
+        return MergeNamedOperator(general) if plan.named else merge.MergeNodeOperator(general)
+    if plan.fast == "relationship":
+        return merge.MergeRelationshipOperator(general, plan.undirected)
+    return merge.MergeNeighbourOperator(general) if plan.fast else general
 
 
 def _created(plan: p.Create | p.Merge) -> Columns:

@@ -81,6 +81,12 @@ class Blueprint:
     nodes: tuple[NewNode, ...]
     relationships: tuple[NewRelationship, ...]
 
+    @property
+    def kinds(self) -> dict[str, Kind]:
+        """The variables of what is created."""
+        nodes = {new.variable: Kind.NODE for new in self.nodes}
+        return nodes | {new.variable: Kind.RELATIONSHIP for new in self.relationships}
+
     def build(self, chunk: Chunk, execution: Execution, step: WriteSet) -> Chunk:
         """Add what the rows create to ``step``; the chunk with columns of the new ids."""
         writer = writer_of(execution)

@@ -1,11 +1,12 @@
 """MERGE: find the pattern, or create it.
 
-A later row finds what an earlier row created. The general way is therefore row by row. Two forms,
+A later row finds what an earlier row created. The general way is therefore row by row. Three forms,
 which are nearly all of those used in imports, run for all rows at once: one node with a map of
-properties (``MergeNodeOperator``) and one relationship between bound nodes
-(``MergeRelationshipOperator``). They look up the distinct keys of all rows, create what is missing
-once for each key, and let the other rows of that key find it. The planner takes these ways only
-where ON CREATE and ON MATCH cannot change what later rows would find.
+properties (``MergeNodeOperator``), one relationship between bound nodes
+(``MergeRelationshipOperator``), and one relationship with one such node
+(``MergeNeighbourOperator``). They look up the keys of all rows, create what is missing once for
+each key, and let the other rows of that key find it. The planner takes these ways only where
+ON CREATE and ON MATCH cannot change what later rows would find.
 """
 
 from __future__ import annotations
@@ -13,23 +14,27 @@ from __future__ import annotations
 import sys
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import Any
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
+    arange,
     concat_chunks,
     entity_ids,
     pick,
     slices,
 )
-from rayft.graph.cypher.operators.create import Blueprint
+from rayft.graph.cypher.operators.create import Blueprint, one_type
 from rayft.graph.cypher.operators.expand import relationships_between
 from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.statement_writer import PropertySource, consume, writer_of
 from rayft.graph.cypher.operators.update import UpdateItems
+from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.base.distinct import distinct
@@ -42,6 +47,7 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "BatchMergeOperator",
+    "MergeNeighbourOperator",
     "MergeNodeOperator",
     "MergeOperator",
     "MergeRelationshipOperator",
@@ -55,6 +61,12 @@ __all__ = [
 SEMANTIC_ERROR = "Neo.ClientError.Statement.SemanticError"
 # What the keys, tables and lists of a MERGE of many rows take for each row.
 _ROW_BYTES = 850
+# Up to this degree, a node's relationships of all types are sooner read than those of one.
+_ALL_TYPES_DEGREE_MAX = 512
+_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
+
+# The row of each match, and the ids that it has for each new variable of the pattern.
+_Found = tuple[IntArray, dict[str, IntArray]]
 PathParts = tuple[str, tuple[str, ...], tuple[str, ...]]
 
 
@@ -95,7 +107,7 @@ def _has_nan(vector: Vector) -> bool:
 
 def _value_keys(vector: Vector) -> list[Any]:
     """A hashable key for each value; ``None`` for NaN, which equals nothing."""
-    if vector.kind is Kind.STRING:
+    if vector.kind is Kind.STRING or vector.kind is Kind.INT:
         return vector.to_list()
     return [None if isinstance(v, float) and v != v else group_key(v) for v in boxed(vector)]
 
@@ -109,47 +121,31 @@ def row_keys(columns: dict[str, Vector], rows: int) -> list[Any]:
 
 
 def _completed(
-    execution: Execution,
-    chunk: Chunk,
-    blueprint: Blueprint,
-    variable: str,
-    existing: list[list[int] | None],
-    keys: list[Any],
+    execution: Execution, chunk: Chunk, blueprint: Blueprint, found: _Found, keys: list[Any]
 ) -> tuple[Chunk, list[bool]]:
-    """Join each row with its existing entities or a new one, and mark the creators.
+    """Join each row with its existing entities or new ones, and mark the creators.
 
     Of rows with one key the first creates and the others find that; those without a key all create.
     """
-    creating: list[int] = []
-    creators: dict[Any, int] = {}  # key -> place in ``creating``
-    places = [0] * chunk.length
-    for row, key in enumerate(keys):
-        if existing[row]:
-            continue
-        place = len(creating) if key is None else creators.setdefault(key, len(creating))
-        if place == len(creating):
-            creating.append(row)
-        places[row] = place
-    new_ids: list[int] = []
-    if creating:
+    rows, columns = found
+    created = np.zeros(len(rows), dtype=np.bool_)
+    missing = np.flatnonzero(np.bincount(rows, minlength=chunk.length) == 0)
+    if len(missing):
+        first: dict[Any, int] = {}
+        creators = np.array(
+            [r if keys[r] is None else first.setdefault(keys[r], r) for r in missing.tolist()]
+        )
+        creating = missing[creators == missing]
         step = writer_of(execution).new_step()
-        part = chunk.take(np.array(creating, dtype=np.int64), len(creating))
-        made = blueprint.build(part, execution, step)
+        made = blueprint.build(chunk.take(creating, len(creating)), execution, step).columns
         step.note_merged()
         writer_of(execution).apply(step)
-        new_ids = made.columns[variable].data.tolist()
-    rows: list[int] = []
-    ids: list[int] = []
-    created: list[bool] = []
-    new = set(creating)
-    for row, known in enumerate(existing):
-        found = known or [new_ids[places[row]]]
-        rows.extend([row] * len(found))
-        ids.extend(found)
-        created.extend([row in new] * len(found))
-    kind = Kind.RELATIONSHIP if blueprint.relationships else Kind.NODE
-    added = {variable: Vector.of(kind, ids)}
-    return pick(chunk, np.array(rows, dtype=np.int64), added), created
+        places = creating.searchsorted(creators)
+        columns = {n: np.append(ids, made[n].data[places]) for n, ids in columns.items()}
+        rows, created = np.append(rows, missing), np.append(created, creators == missing)
+    order = rows.argsort(kind="stable")
+    added = {name: Vector(kind, columns[name][order]) for name, kind in blueprint.kinds.items()}
+    return pick(chunk, rows[order], added), created[order].tolist()
 
 
 def finish(
@@ -254,8 +250,10 @@ class MergeNodeOperator(BatchMergeOperator):
         node = self.blueprint.nodes[0]
         keys = row_keys(columns, chunk.length)
         found = self._find(execution, columns, keys)
-        existing = [found.get(key) for key in keys]
-        return _completed(execution, chunk, self.blueprint, node.variable, existing, keys)
+        each = [found.get(key, ()) for key in keys]
+        rows = arange(chunk.length).repeat([*map(len, each)])
+        ids = {node.variable: np.fromiter(chain.from_iterable(each), np.int64)}
+        return _completed(execution, chunk, self.blueprint, (rows, ids), keys)
 
     # ----------------------------------------------------------------- finding
 
@@ -343,38 +341,88 @@ class MergeRelationshipOperator(BatchMergeOperator):
         new = self.blueprint.relationships[0]
         sources = _bound_end(chunk, new.source)
         targets = _bound_end(chunk, new.target)
-        keys = row_keys(columns, chunk.length)
-        found = self._find(execution, sources, targets, columns, keys)
-        pairs = zip(sources.tolist(), targets.tolist(), strict=True)
-        if self.undirected:
-            whole = [(min(p), max(p), k) for p, k in zip(pairs, keys, strict=True)]
+        root, direction = execution.context.root, "both" if self.undirected else "out"
+        if new.name is None:
+            types = [new.type] * chunk.length
+            between = relationships_between(root, sources, targets, direction, (new.type,))
         else:
-            whole = [(*p, k) for p, k in zip(pairs, keys, strict=True)]
-        unique = [None if key[2] is None else key for key in whole]
-        existing = [found.get(row) for row in range(chunk.length)]
-        return _completed(execution, chunk, self.blueprint, new.variable, existing, unique)
-
-    def _find(
-        self,
-        execution: Execution,
-        sources: IntArray,
-        targets: IntArray,
-        columns: dict[str, Vector],
-        keys: list[Any],
-    ) -> dict[int, list[int]]:
-        """Find the existing relationships that match each row, by row number."""
-        root = execution.context.root
-        direction = "both" if self.undirected else "out"
-        types = (self.blueprint.relationships[0].type,)
-        found: dict[int, list[int]] = {}
-        for rows, ids in relationships_between(root, sources, targets, direction, types):
+            names = boxed(new.name.evaluate(chunk, execution.context))
+            types = [one_type(given_names(name)) for name in names]
+            between = _named_between(root, sources, targets, direction, types)
+        keys = row_keys(columns, chunk.length)
+        found_rows, found_ids = [_NO_IDS], [_NO_IDS]
+        for rows, ids in between:
             execution.budget.check()
-            values = {key: root.relationship_property(ids, key) for key in columns}
-            held = row_keys(values, len(ids))
-            for row, id, key in zip(rows.tolist(), ids.tolist(), held, strict=True):
-                if key is not None and key == keys[row]:
-                    found.setdefault(row, []).append(id)
-        return found
+            same: Any = slice(None)
+            if columns:
+                values = {key: root.relationship_property(ids, key) for key in columns}
+                held = zip(rows.tolist(), row_keys(values, len(ids)), strict=True)
+                same = np.array([key is not None and key == keys[r] for r, key in held], np.bool_)
+            found_rows.append(rows[same])
+            found_ids.append(ids[same])
+        if self.undirected:
+            sources, targets = np.minimum(sources, targets), np.maximum(sources, targets)
+        whole = _with_keys(keys, types, sources.tolist(), targets.tolist())
+        found = np.concatenate(found_rows), {new.variable: np.concatenate(found_ids)}
+        return _completed(execution, chunk, self.blueprint, found, whole)
+
+
+def _named_between(
+    root: GraphReads, sources: IntArray, targets: IntArray, direction: str, types: list[str]
+) -> Iterator[tuple[IntArray, IntArray]]:
+    """Like ``relationships_between``, with a type for each row."""
+    numbers = {name: root.type_id(name) for name in set(types)}
+    wanted = np.array([-1 if numbers[name] is None else numbers[name] for name in types])
+    degrees = np.minimum(*(root.degree(ends, "both", None) for ends in (sources, targets)))
+    plain = np.flatnonzero(degrees <= _ALL_TYPES_DEGREE_MAX)
+    for rows, ids in relationships_between(root, sources[plain], targets[plain], direction, None):
+        same = root.relationship_types(ids) == wanted[plain[rows]]
+        yield plain[rows[same]], ids[same]
+    hubs = np.flatnonzero(degrees > _ALL_TYPES_DEGREE_MAX)
+    for names, places in rows_by_names([types[row] for row in hubs.tolist()]).items():
+        some = hubs[places]
+        for rows, ids in relationships_between(
+            root, sources[some], targets[some], direction, names
+        ):
+            yield some[rows], ids
+
+
+def _with_keys(keys: list[Any], *more: list[Any]) -> list[Any]:
+    """Extend the rows' keys by more columns. A row without a key keeps none."""
+    return [None if row[0] is None else row for row in zip(keys, *more, strict=True)]
+
+
+class MergeNeighbourOperator(BatchMergeOperator):
+    """MERGE of one relationship and one node at its end, for all rows at once.
+
+    The node is new whenever the relationship is, so only a row with the same key can find them.
+    """
+
+    __slots__ = ()
+
+    def _pattern_values(self, execution: Execution, chunk: Chunk) -> dict[str, Vector]:
+        """The node's properties by their keys, and the relationship's by hidden names."""
+        of_node, of_relationship = (
+            source.columns(chunk, execution) for source in self.general.sources()
+        )
+        for columns in (of_node, of_relationship):
+            _refuse_unequal(columns, "the pattern")
+        hidden = f"{HIDDEN}{''.join(of_node)}"  # longer than each key of the node
+        return of_node | {hidden + key: vector for key, vector in of_relationship.items()}
+
+    def _joined_part(
+        self, execution: Execution, chunk: Chunk, columns: dict[str, Vector]
+    ) -> tuple[Chunk, list[bool]]:
+        general = self.general
+        ends = [_bound_end(chunk, name).tolist() for name in general.bound]
+        argument = chunk.with_columns({general.row: Vector(Kind.INT, arange(chunk.length))})
+        matches = consume(general.match, execution.inner(argument, general.row))
+        ids = {
+            name: np.concatenate([_NO_IDS, *(match.columns[name].data for match in matches)])
+            for name in (general.row, *general.names)
+        }
+        keys = _with_keys(row_keys(columns, chunk.length), *ends)
+        return _completed(execution, chunk, self.blueprint, (ids.pop(general.row), ids), keys)
 
 
 def _bound_end(chunk: Chunk, name: str) -> IntArray:
@@ -410,10 +458,7 @@ class MergeOperator(Operator):
         self.path = path
         self.actions = actions
         self.bound = bound
-        self.names = tuple(
-            [node.variable for node in blueprint.nodes]
-            + [relationship.variable for relationship in blueprint.relationships]
-        )
+        self.names = tuple(blueprint.kinds)
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         yield from self.rows(execution, consume(self.input, execution))
@@ -442,7 +487,7 @@ class MergeOperator(Operator):
         for name in self.bound:
             _bound_end(row, name)
         created: dict[str, Vector] = {}
-        for source in self._sources():
+        for source in self.sources():
             created.update(source.columns(row, execution))
         _refuse_unequal(created, "the pattern")
         argument = row.with_columns({self.row: Vector.of(Kind.INT, [0])})
@@ -462,7 +507,8 @@ class MergeOperator(Operator):
         self.actions.on_create.run(execution, made)
         return [made]
 
-    def _sources(self) -> Iterator[PropertySource]:
+    def sources(self) -> Iterator[PropertySource]:
+        """The properties of the new nodes, and then those of the relationships."""
         for node in self.blueprint.nodes:
             yield node.properties
         for relationship in self.blueprint.relationships:

@@ -77,8 +77,8 @@ class Merge(Plan):
     """MERGE: runs ``match`` for each row, and creates the pattern where it finds nothing.
 
     ``fast`` selects a vectorized form: ``node`` for one node by its properties, ``relationship``
-    for one relationship between bound nodes, or ``""`` for row by row. ``bound`` are the pattern's
-    variables that are bound before.
+    for one relationship between bound nodes, ``neighbour`` for one relationship with one node, or
+    ``""`` for row by row. ``bound`` are the pattern's variables that are bound before.
     """
 
     input: Plan

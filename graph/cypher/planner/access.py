@@ -90,7 +90,8 @@ def relationship_access(
     paths = [*_by_id(name, usable, bound, Kind.RELATIONSHIP)]
     if len(edge.types) == 1:
         paths += index_paths(name, "relationship", edge.types[0], usable, bound, statistics)
-    if not paths and (named := named_types(edge, usable, bound)) is not None:
+    is_apart = bound.isdisjoint((edge.left, edge.right))  # a node finds one of its types at once
+    if not paths and is_apart and (named := named_types(edge, usable, bound)) is not None:
         return _by_named_type(name, named, statistics)
     return min(paths, key=lambda path: path.rows, default=None)
 

@@ -43,6 +43,9 @@ from rayft.graph.values.vector import Kind
 
 __all__ = ["plan_create", "plan_delete", "plan_merge", "plan_remove", "plan_set"]
 
+# By the numbers of nodes and relationships that a MERGE would create.
+_FAST_WAYS = {(1, 0): "node", (0, 1): "relationship", (1, 1): "neighbour"}
+
 PathParts = tuple[str, tuple[str, ...], tuple[str, ...]]
 
 
@@ -281,31 +284,34 @@ def _fast_way(
     on_create: tuple[p.UpdateItem, ...],
     on_match: tuple[p.UpdateItem, ...],
 ) -> str:
-    """Which vectorized form a MERGE can use: ``node``, ``relationship``, or ``""`` for none.
+    """Which vectorized form a MERGE can use: see ``plan.Merge``.
 
     The fast ways look up all rows at once and then create what is missing. That is the same as
     row after row if what ON CREATE and ON MATCH write cannot change what a later row finds, and
     if the values that the pattern compares with do not depend on the graph's state.
     """
-    if len(created.nodes) == 1 and not created.relationships:
-        way, target = "node", created.nodes[0]
-        labels = set(created.nodes[0].labels)
-    elif len(created.relationships) == 1 and not created.nodes:
-        way, target = "relationship", created.relationships[0]  # type: ignore[assignment]
-        labels = set()
-    else:
+    way = _FAST_WAYS.get((len(created.nodes), len(created.relationships)), "")
+    made: list[p.CreateNode | p.CreateRelationship] = [*created.nodes, *created.relationships]
+    properties = tuple(new.properties for new in made if new.properties is not None)
+    maps = [each for each in properties if isinstance(each, MapLiteral)]
+    if not way or len(maps) < len(properties):
         return ""
-    properties = target.properties
-    if properties is not None and not isinstance(properties, MapLiteral):
-        return ""
-    keys = set() if properties is None else {key for key, _ in properties.items}
+    if way == "neighbour":
+        is_named = created.nodes[0].names or created.relationships[0].name is not None
+        # The operator compares what ``+=`` writes with the node's keys only.
+        has_maps = any(item.action == "merge" for item in on_create + on_match)
+        if is_named or (has_maps and created.relationships[0].properties is not None):
+            return ""
+    keys = {key for each in maps for key, _ in each.items}
+    labels = {label for node in created.nodes for label in node.labels}
     entities = {name for name, kind in scope.items() if kind is not PLAIN}
     items = on_create + on_match
     if all(item.action not in ("merge", "replace") for item in on_match):
         # Of what the rows hold, only the properties that ON MATCH names can change.
         entities &= _may_change((properties, items), {item.key for item in on_match})
+    entities |= {new.variable for new in made}
     for item in items:
-        if not _harmless(item, target.variable, keys, labels, entities):
+        if not any(_harmless(item, new.variable, keys, labels, entities) for new in made):
             return ""
     if items and free_variables(properties) & entities:
         return ""

@@ -12,6 +12,7 @@ from neo4j.time import DateTime
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.storage.write_set import WriteSet
 
 MAPS = [
     {f"k{(i * 7 + n * n) % 400}": [i, "a", [1.5]][n % 3] for n in range(i % 6)} for i in range(300)
@@ -82,3 +83,19 @@ def test_rows_find_entities_by_names_that_are_values(pattern: str, test: str, co
     result = "RETURN i, id(x) ORDER BY i, id(x)"
     expected = rows(*NAMED, f"{names} MATCH {plain} WITH * WHERE coalesce({test}) {result}")
     assert expected and rows(*NAMED, f"{names} MATCH {pattern} {result}") == expected
+
+
+def test_rows_that_see_each_other_are_written_as_columns() -> None:
+    engine, now = Engine(), DateTime(2024, 1, 1)
+    transaction = Transaction(engine, Root.empty(), IdAllocator(0, 0), now=now, random=Random(0))
+    for text in (
+        "CREATE (o:Order {sum: 0}) FOREACH (i IN range(1, 500) | "
+        "MERGE (o)-[:HAS {i: i}]->(:Line {before: o.sum}) CREATE (:Line {before: [1, 0.5][i % 3]}) "
+        "SET o.sum = o.sum + i)",
+        "MATCH (o)-[r]->(line) RETURN o.sum, r.i, line.before ORDER BY r.i",
+    ):
+        found = transaction.run(engine.prepare(text)).rows()
+    assert found == [(125_250, i, i * (i - 1) // 2) for i in range(1, 501)]
+    written = transaction.write_set
+    assert len(written.steps) < 100 and WriteSet(written.merged).rows == 1_000
+    assert transaction.root.node_count == 1_001

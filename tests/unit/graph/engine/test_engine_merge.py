@@ -18,7 +18,7 @@ _DUMP = "MATCH (n) RETURN labels(n), properties(n) ORDER BY id(n)"
 
 
 def _way(graph: Graph, text: str) -> str:
-    """Which way MERGE takes: ``node``, ``relationship`` or row by row."""
+    """Which way MERGE takes: the ``fast`` of its plan."""
     executable = graph.engine.prepare(text).shape.executable(graph.root)
     return next(node.fast for node in walk(executable.plan) if isinstance(node, p.Merge))
 
@@ -35,7 +35,11 @@ def _way(graph: Graph, text: str) -> str:
         ("MATCH (a:A), (b:B) MERGE (a)-[:T]-(b)", "relationship"),
         ("MATCH (a:A), (b:B) MERGE (a)-[r:T]->(b) ON CREATE SET r.x = 1", "relationship"),
         ("MATCH (a:A), (b:B) MERGE (a)-[r:T]->(b) ON CREATE SET a.x = 1", ""),
-        ("MATCH (a:A) MERGE (a)-[:T]->(b:B {x: 1})", ""),
+        ("MATCH (a:A) MERGE (a)-[:T]->(b:B {x: 1})", "neighbour"),
+        ("MATCH (a:A) MERGE (a)-[r:T]-(b:B) ON CREATE SET b += {y: 1}, r.y = 1", "neighbour"),
+        ("MATCH (a:A) MERGE (a)-[r:T {x: 1}]->(b:B) ON CREATE SET r += {x: 2}", ""),
+        ("MATCH (a:A) MERGE (a)-[r:T {x: 1}]->(b:B) ON MATCH SET r.x = 2", ""),
+        ("MATCH (a:A) MERGE (a)-[:T]->(b:A {x: a.y}) ON MATCH SET b.y = 2", ""),
         ("MERGE (a:A)-[:T]->(b:B)", ""),
     ],
 )
@@ -181,6 +185,39 @@ def test_fast_and_general_ways_agree(rows: list[tuple[Any, int]], index: bool) -
         assert _way(graph, text) == ("" if force else "node")
         found = graph.run(text, rows=prepared)
         dumps.append((plain(found), plain(graph.run(_DUMP))))
+        assert digest(graph.replayed()) == graph.digest()
+    assert dumps[0] == dumps[1]
+
+
+@pytest.mark.parametrize("chunk_rows", [7, 4_096])
+@pytest.mark.parametrize(
+    "pattern",
+    [
+        "(a)-[r:T]->(b:A {x: i % 4})",
+        "(a)-[r:T {x: i % 2}]-(b:B {x: i % 3})",
+        "(b {x: i % 5})-[r:T]->(b)",
+        "(a)-[r:$('T' + i % 4)]->(c)",
+        "(a)-[r:$(['T' + i % 2]) {x: i % 5}]-(c)",
+    ],
+)
+def test_relationships_are_merged_as_row_by_row(pattern: str, chunk_rows: int) -> None:
+    dumps = []
+    for force in ("", ", a.x = a.x"):
+        graph = Graph(
+            "UNWIND range(0, 2) AS x CREATE (:A {x: x})",
+            "MATCH (a:A), (c:A) WHERE a.x <= c.x UNWIND ['T', 'T', 'T1'] AS type "
+            "CREATE (a)-[:$(type) {x: 1}]->(c)",
+            "MATCH (a:A) WHERE a.x > 0 UNWIND range(1, 600) AS i CREATE (a)-[:HUB]->()",
+            chunk_rows=chunk_rows,
+        )
+        text = (
+            "MATCH (a:A), (c:A) WITH * ORDER BY a.x, c.x UNWIND range(0, 6) AS i "
+            "UNWIND [toInteger(100 * a.x + 10 * c.x + i)] AS n "
+            f"MERGE {pattern} ON CREATE SET r.first = n ON MATCH SET r.last = n{force} "
+            "RETURN n, type(r), r.x, r.first, r.last, startNode(r).x, endNode(r).x"
+        )
+        assert bool(_way(graph, text)) != bool(force)
+        dumps.append((sorted(map(repr, graph.run(text))), plain(graph.run(_DUMP))))
         assert digest(graph.replayed()) == graph.digest()
     assert dumps[0] == dumps[1]
 
