@@ -30,6 +30,8 @@ from typing import Any, Protocol
 
 import numpy as np
 
+from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.base.derived import derived
 from rayft.graph.storage.base.value_codec import write_value
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_IDS, Arrays, CellChunk, Chunked
@@ -42,7 +44,7 @@ from rayft.graph.storage.cells.sparse_chunks import SparseChunk
 from rayft.graph.storage.cells.tables import CellTable
 from rayft.graph.storage.cells.tagged_cells import TagArray
 from rayft.graph.storage.reading.bulk import Reads
-from rayft.graph.storage.schema import WITH_OPTIONS
+from rayft.graph.storage.schema import WITH_OPTIONS, Schema
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["DIGEST_BYTES", "SCRUB_TURNS", "digest", "quick_digest"]
@@ -55,6 +57,7 @@ SCRUB_TURNS = 16
 _HELD_BYTES_MAX = 4 * PORTION_BYTES
 
 _VERSION = b"rayft graph digest 2"
+_NUMBER = struct.Struct("<q")
 
 
 class _Hash(Protocol):
@@ -81,8 +84,8 @@ def quick_digest(root: Reads, turn: int = 0) -> bytes:
 def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
     state = hashlib.blake2b(_VERSION, digest_size=DIGEST_BYTES)
     _numbers(state, root.next_node_id, root.next_relationship_id)
-    for names in (root.label_names.names, root.type_names.names, root.key_names.names):
-        _text(state, *names)
+    for names in (root.label_names, root.type_names, root.key_names):
+        state.update(_of_names(names))
     _numbers(state, root.alive.count)
     _chunks(state, root.alive, _bitmap_rows, anew)
     _table(state, root.labels_members, len(root.label_names), anew)
@@ -91,18 +94,9 @@ def _digest(root: Reads, anew: Callable[[int], bool]) -> bytes:
     _numbers(state, root.table.count)
     state.update(root.topology.tallies(len(root.type_names)).tobytes())
     _chunks(state, root.table, _relationship_rows, anew)
-    for index in root.schema.indexes.values():
-        info = index.info
-        _text(state, info.name, info.kind, info.entity, info.label, *info.properties)
-        _text(state, info.constraint or "")
-        if info.kind in WITH_OPTIONS:
-            _text(state, *info.more_labels)
-            _text(state, *[f"{name}={value}" for name, value in info.options])
-    # Uniqueness is told by its index: servers of older releases agree while there is nothing else.
-    for rule in root.schema.required:
-        _text(state, rule.name, rule.kind, rule.entity, rule.label, rule.type, *rule.properties)
+    state.update(_of_schema(root.schema))
     for projection in root.projections.entries.values():
-        _text(state, projection.owner, projection.name)
+        state.update(_framed(projection.owner, projection.name))
         _numbers(state, projection.identity, projection.checksum)
     for part in root.triggers.parts():
         _block(state, part)
@@ -118,10 +112,30 @@ def _block(state: _Hash, data: bytes) -> None:
     state.update(data)
 
 
-def _text(state: _Hash, *texts: str) -> None:
-    _numbers(state, len(texts))
-    for text in texts:
-        _block(state, text.encode("utf-8", "surrogatepass"))
+def _framed(*texts: str) -> bytes:
+    encoded = [text.encode("utf-8", "surrogatepass") for text in texts]
+    return b"".join([_NUMBER.pack(len(texts)), *[_NUMBER.pack(len(one)) + one for one in encoded]])
+
+
+@derived
+def _of_names(names: Names) -> bytes:
+    return _framed(*names.names)
+
+
+@derived
+def _of_schema(schema: Schema) -> bytes:
+    out = bytearray()
+    for index in schema.indexes.values():
+        info = index.info
+        out += _framed(info.name, info.kind, info.entity, info.label, *info.properties)
+        out += _framed(info.constraint or "")
+        if info.kind in WITH_OPTIONS:
+            out += _framed(*info.more_labels)
+            out += _framed(*[f"{name}={value}" for name, value in info.options])
+    # Uniqueness is told by its index: servers of older releases agree while there is nothing else.
+    for rule in schema.required:
+        out += _framed(rule.name, rule.kind, rule.entity, rule.label, rule.type, *rule.properties)
+    return bytes(out)
 
 
 _Rows = Callable[[_Hash, Chunked, Arrays], bool]

@@ -205,19 +205,22 @@ _FEW_RULES = 6
 
 
 class Guarded(NamedTuple):
-    """Names that constraints are on; a write that mentions none of them cannot break any."""
+    """Names that constraints are on; a write that mentions none of them cannot break any.
 
-    labels: MutableMapping[str, None]
-    keys: MutableMapping[str, None]
-    types: MutableMapping[str, None]
-    relationship_keys: MutableMapping[str, None]
+    Each name has the number of its constraints.
+    """
+
+    labels: MutableMapping[str, int]
+    keys: MutableMapping[str, int]
+    types: MutableMapping[str, int]
+    relationship_keys: MutableMapping[str, int]
 
 
 class Schema:
     """The indexes and constraints of a root. Immutable; a change makes a new schema.
 
-    A schema with one more index or constraint shares most of its tables with this one. Writes and
-    plans look up what concerns them, so neither visits the others.
+    A schema with one index or constraint more or less shares most of its tables with this one.
+    Writes and plans look up what concerns them, so neither visits the others.
 
     ``by_label`` and ``by_type`` have the indexes with entries of such nodes or relationships, and
     ``shared`` those whose entries roots share. ``count`` is the number of names. ``key`` is equal
@@ -230,6 +233,8 @@ class Schema:
         "_by_form",
         "_by_key",
         "_described",
+        "_last_place",
+        "_required_count",
         "_rules",
         "by_label",
         "by_type",
@@ -251,14 +256,15 @@ class Schema:
         self.constraints: MutableMapping[str, ConstraintInfo] = {}
         self.by_label: MutableMapping[str, tuple[Index, ...]] = {}
         self.by_type: MutableMapping[str, tuple[Index, ...]] = {}
-        # By entity and key; cut off after one more than ``_FEW_RULES``.
+        # By entity and key.
         self._by_key: MutableMapping[tuple[str, str], tuple[Index, ...]] = {}
         # By entity and label or type. A constraint comes with its place in the order of creation.
         self._described: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
         self._rules: MutableMapping[tuple[str, str], tuple[tuple[int, ConstraintInfo], ...]] = {}
         self.shared: tuple[Index, ...] = ()
         self.guarded = Guarded({}, {}, {}, {})
-        self.count, self.key, self.has_required = 0, b"", False
+        self.count, self.key, self.has_required = 0, 0, False
+        self._last_place = self._required_count = 0
         # Where a constraint covers an index, its own answers for both.
         ranked = sorted((indexes or {}).values(), key=lambda index: index.unique)
         self._by_form: MutableMapping[_Form, Index] = {_form(one.info): one for one in ranked}
@@ -280,7 +286,7 @@ class Schema:
         info = index.info
         self.count += info.name not in self.constraints
         self.indexes[info.name] = index
-        self.key = hashlib.sha256(self.key + ascii(info).encode()).digest()
+        self.key ^= _hash(info)
         if info.kind != TTL:
             _append(self._described, (info.entity, info.label), info)
         self._by_form.setdefault(_form(info), index)
@@ -291,17 +297,46 @@ class Schema:
         for name in info.labels:
             _append(self.by_label if info.entity == NODE else self.by_type, name, index)
         for key in dict.fromkeys(info.top_keys):
-            if len(self._by_key.get((info.entity, key), ())) <= _FEW_RULES:
-                _append(self._by_key, (info.entity, key), index)
+            _append(self._by_key, (info.entity, key), index)
+
+    def _remove_index(self, index: Index) -> None:
+        """Undo ``_add_index`` for an index that neither covers another nor is covered."""
+        info = index.info
+        self.count -= info.name not in self.constraints
+        del self.indexes[info.name]
+        self.key ^= _hash(info)
+        if info.kind != TTL:
+            _remove(self._described, (info.entity, info.label), info)
+        if self._is_filled(index):
+            if not index.ordered:
+                self.shared = _less(self.shared, index)
+            for name in info.labels:
+                _remove(self.by_label if info.entity == NODE else self.by_type, name, index)
+            for key in dict.fromkeys(info.top_keys):
+                _remove(self._by_key, (info.entity, key), index)
+        del self._by_form[_form(info)]
 
     def _add_constraint(self, rule: ConstraintInfo) -> None:
-        self.count += rule.name not in self.indexes
-        _append(self._rules, (rule.entity, rule.label), (len(self.constraints), rule))
+        self._last_place += 1
+        _append(self._rules, (rule.entity, rule.label), (self._last_place, rule))
         self.constraints[rule.name] = rule
-        self.has_required |= rule.kind != UNIQUE
+        self._count_constraint(rule, 1)
+
+    def _remove_constraint(self, rule: ConstraintInfo) -> None:
+        subject = rule.entity, rule.label
+        _remove(self._rules, subject, next(one for one in self._rules[subject] if one[1] is rule))
+        del self.constraints[rule.name]
+        self._count_constraint(rule, -1)
+
+    def _count_constraint(self, rule: ConstraintInfo, change: int) -> None:
+        self.count += change * (rule.name not in self.indexes)
+        self._required_count += change * (rule.kind != UNIQUE)
+        self.has_required = self._required_count > 0
         names, keys = self.guarded[:2] if rule.entity == NODE else self.guarded[2:]
-        names[rule.label] = None
-        keys.update(dict.fromkeys(rule.properties))
+        for counts, name in ((names, rule.label), *((keys, key) for key in rule.properties)):
+            counts[name] = counts.get(name, 0) + change
+            if not counts[name]:
+                del counts[name]
 
     def _is_filled(self, index: Index) -> bool:
         # Indexes on labels are descriptions only: labels are always indexed by their bitmaps.
@@ -418,7 +453,7 @@ class Schema:
                 f"index {name!r} belongs to a constraint; drop constraint {name!r} instead",
                 code="Neo.ClientError.Schema.ForbiddenOnConstraintIndex",
             )
-        return Schema(_without(self.indexes, name), self.constraints)
+        return self._without(index)
 
     def without_constraint(self, name: str) -> Schema:
         """Return a schema without a constraint. Raises ``SchemaError`` if it is absent."""
@@ -428,8 +463,19 @@ class Schema:
                 f"Unable to drop constraint: there is no constraint named {name!r}",
                 code="Neo.DatabaseError.Schema.ConstraintDropFailed",
             )
-        indexes = _without(self.indexes, name) if constraint.indexed else self.indexes
-        return Schema(indexes, _without(self.constraints, name))
+        schema = self._without(self.indexes[name]) if constraint.indexed else self._forked()
+        schema._remove_constraint(constraint)
+        return schema
+
+    def _without(self, index: Index) -> Schema:
+        info = index.info
+        others = (other for other in self.described(info.entity, info.label) if other is not info)
+        if _form(info) in map(_form, others):  # a covered index may take its place
+            kept = {name: other for name, other in self.indexes.items() if other is not index}
+            return Schema(kept, self.constraints)
+        schema = self._forked()
+        schema._remove_index(index)
+        return schema
 
 
 def _form(info: IndexInfo) -> _Form:
@@ -441,5 +487,17 @@ def _append(table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) -> 
     table[key] = (*table.get(key, ()), item)
 
 
-def _without(mapping: Mapping[str, Any], name: str) -> dict[str, Any]:
-    return {key: value for key, value in mapping.items() if key != name}
+def _remove(table: MutableMapping[Any, tuple[T, ...]], key: object, item: T) -> None:
+    if rest := _less(table[key], item):
+        table[key] = rest
+    else:
+        del table[key]
+
+
+def _less(items: tuple[T, ...], item: T) -> tuple[T, ...]:
+    place = items.index(item)
+    return items[:place] + items[place + 1 :]
+
+
+def _hash(info: IndexInfo) -> int:
+    return int.from_bytes(hashlib.sha256(ascii(info).encode()).digest())

@@ -211,6 +211,16 @@ def test_a_fork_and_its_diff(roots: tuple[Root, Root], engine: Engine) -> None:
     compare(roots, lambda root: diff(root, run(root, engine, f"{ONE} DETACH DELETE a")))
 
 
+@pytest.mark.parametrize("what", ["INDEX", "CONSTRAINT"])
+def test_dropping(roots: tuple[Root, Root], engine: Engine, what: str) -> None:
+    rest = "ON (n.name)" if what == "INDEX" else "REQUIRE n.name IS UNIQUE"
+    costs = []
+    for root in roots:
+        created = run(root, engine, f"CREATE {what} doomed FOR (n:Person) {rest}")
+        costs.append(cost_of(partial(run, created, engine, f"DROP {what} doomed")))
+    assert_alike(*costs, 0, 300 * len(roots[1].indexes()))  # dictionaries are copied, by no loop
+
+
 def test_capturing_what_is_deleted(roots: tuple[Root, Root]) -> None:
     write_set = WriteSet()
     write_set.delete_relationships(roots[0].expand(np.array([3]), "both")[1])
@@ -224,7 +234,7 @@ def test_a_checkpoint_after_a_small_write(roots: tuple[Root, Root], engine: Engi
         changed = run(store.reopened(root), engine, f"{ONE} CREATE (a)-[:NEW {{new: 1}}]->(:New)")
         costs.append(cost_of(lambda root=changed: (store.write(root), adopt(root, store))))
         written.append(store.written)
-    # Names are encoded again, but by no loop, and each index is asked for its blocks.
+    # Each index is asked for its blocks.
     indexes = len(roots[1].indexes())
     assert_alike(*costs, MANY // 5 + 200 * indexes, 150 * MANY)
     assert written[1] < written[0] + 3 * MANY + 32 * indexes
@@ -234,7 +244,8 @@ def test_a_checkpoint_after_a_small_write(roots: tuple[Root, Root], engine: Engi
 def test_a_digest_and_an_image(roots: tuple[Root, Root]) -> None:
     # Both forms have an entry for each key or label in each chunk that has it.
     lines_each = 200 if len(roots[1].keys()) + len(roots[1].labels()) > MANY else 30
-    compare(roots, partial(quick_digest, turn=9), 30)
+    costs = [cost_of(partial(quick_digest, root, 9)) for root in roots * 2]
+    assert_alike(*costs[2:], 0, 500 * MANY)
     compare(roots, quick_digest, lines_each)
     compare(roots, lambda root: list(write_snapshot(root)), lines_each)
 

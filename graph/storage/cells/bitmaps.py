@@ -6,6 +6,8 @@ read. An absent chunk has no member, so a rare label costs nothing where it does
 
 from __future__ import annotations
 
+from bisect import bisect_left
+
 import numpy as np
 
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_MASK, Chunked, Epoch, Layout, Piece
@@ -34,15 +36,6 @@ class Bitmap(Chunked):
         twin._share(self)
         twin.count = self.count
         return twin
-
-    def __contains__(self, member: int) -> bool:
-        chunk = self.chunks.get(member >> CHUNK_BITS)
-        if chunk is None:
-            return False
-        if not chunk.is_read:
-            chunk.load()
-        offset, edits = member & CHUNK_MASK, chunk.edits
-        return edits[offset][0] if offset in edits else chunk.views[0][offset]  # type: ignore[return-value]
 
     def mask(self, ids: IntArray) -> BoolArray:
         """Which of ``ids`` are members."""
@@ -136,7 +129,7 @@ def scan_chunks(
     order = table.order()
     found: list[IntArray | range] = []
     total = 0
-    for number in order[_first_at_least(order, start >> CHUNK_BITS) :]:
+    for number in order[bisect_left(order, start >> CHUNK_BITS) :]:
         cells = table.chunks[number].first_array
         low = start & CHUNK_MASK if number == start >> CHUNK_BITS else 0
         if low:
@@ -164,9 +157,3 @@ def _joined(found: list[IntArray | range]) -> IntArray:
     if not parts:
         return np.empty(0, dtype=np.int64)
     return parts[0] if len(parts) == 1 else np.concatenate(parts)
-
-
-def _first_at_least(order: list[int], number: int) -> int:
-    from bisect import bisect_left
-
-    return bisect_left(order, number)

@@ -202,26 +202,12 @@ class Column(Chunked, TaggedCells):
 
     def put(self, owner: int, value: Any) -> bool:
         """Set one value, or remove it with None. Returns whether there was one before."""
-        if value is None and self.tag(owner) == NULL:
+        if value is None and owner not in self:
             return False
         cells = self.cell_of(value)
         old = self.put_cells(owner, cells)
         self._count_change(old, cells[0])
         return old != NULL
-
-    def __contains__(self, owner: int) -> bool:
-        return self.tag(owner) != NULL
-
-    def tag(self, owner: int) -> int:
-        """The type tag of one id's value; NULL if it has no value."""
-        chunk = self.chunks.get(owner >> CHUNK_BITS)
-        if chunk is None:
-            return NULL
-        if not chunk.is_read:
-            chunk.load()
-        offset, edits = owner & CHUNK_MASK, chunk.edits
-        tag: int = edits[offset][0] if offset in edits else chunk.views[0][offset]
-        return tag
 
     def write(self, parts: list[Piece], vector: Vector, *, fresh: bool = False) -> int:
         """Set the values of distinct ids (null removes), and return how many had one.

@@ -34,16 +34,6 @@ class RelationshipTable(Chunked):
         twin.count = self.count
         return twin
 
-    def __contains__(self, relationship: int) -> bool:
-        chunk = self.chunks.get(relationship >> CHUNK_BITS)
-        if chunk is None:
-            return False
-        if not chunk.is_read:
-            chunk.load()
-        offset, edits = relationship & CHUNK_MASK, chunk.edits
-        type_cell: int = edits[offset][0] if offset in edits else chunk.views[0][offset]
-        return type_cell != DEAD
-
     def mask(self, ids: IntArray) -> BoolArray:
         """Whether each of the relationships ``ids`` exists."""
         if len(ids) == 1:

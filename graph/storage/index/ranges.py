@@ -94,7 +94,8 @@ class RangeIndex(Index):
     def distinct_keys(self, entries: SortedEntries) -> int:
         """An estimate of the number of different keys in a root's entries of this index."""
         changes, distinct = self._estimate
-        if abs(entries.changes - changes) >= _CHANGED_SHARE * entries.size or entries.size < 64:
+        changed = abs(entries.changes - changes)
+        if changed >= (_CHANGED_SHARE * entries.size if entries.size >= 64 else 1):
             distinct = entries.distinct_keys()
             self._estimate = entries.changes, distinct
         return round(distinct)

@@ -13,7 +13,8 @@ import numpy as np
 
 from rayft.graph.storage.base.blocks import Directory, Listing, Sink, put
 from rayft.graph.storage.base.catalog import Names
-from rayft.graph.storage.schema import ConstraintInfo, IndexInfo
+from rayft.graph.storage.base.derived import derived
+from rayft.graph.storage.schema import ConstraintInfo, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root
 
@@ -25,14 +26,24 @@ _PAGE_BYTES = 4_096
 def write_description(root: Root, sink: Sink, top: Listing) -> None:
     """Describe a root that nobody changes in ``top``."""
     top.numbers(root.next_node_id, root.next_relationship_id, root.alive.count, root.table.count)
-    bare = Root.empty()
-    bare.schema = root.schema
-    _write_pages(describe(bare), sink, top)
+    _write_pages(_of_schema(root.schema), sink, top)
     for names in (root.label_names, root.type_names, root.key_names):
-        text = json.dumps(tuple(names.names), ensure_ascii=False, separators=(",", ":"))
-        _write_pages(text.encode("utf-8", "surrogatepass"), sink, top)
+        _write_pages(_of_names(names), sink, top)
     for counts in root.topology.tallies(len(root.type_names)):
         _write_pages(counts.tobytes(), sink, top)
+
+
+@derived
+def _of_schema(schema: Schema) -> bytes:
+    bare = Root.empty()
+    bare.schema = schema
+    return describe(bare)
+
+
+@derived
+def _of_names(names: Names) -> bytes:
+    text = json.dumps(tuple(names.names), ensure_ascii=False, separators=(",", ":"))
+    return text.encode("utf-8", "surrogatepass")
 
 
 def open_description(top: Directory) -> tuple[Root, list[IndexInfo], list[ConstraintInfo]]:

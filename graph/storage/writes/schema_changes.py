@@ -61,7 +61,7 @@ from rayft.graph.storage.write_set import (
     WriteSet,
 )
 from rayft.graph.storage.writes.constraints import check_values
-from rayft.graph.storage.writes.index_upkeep import build_index, entries_of, range_entries
+from rayft.graph.storage.writes.index_upkeep import build_index, entries_of
 
 __all__ = ["apply_schema", "index_in_the_way"]
 
@@ -134,7 +134,14 @@ def _ranges_after(
     """The entries of the range indexes after an operation. Raises ``ConstraintError``."""
     before, after = schemas
     if isinstance(op, DropIndex | DropConstraint):
-        return range_entries(root, after, known)
+        if op.name not in known or op.name in after.indexes:
+            return known
+        ranges, info = forked(known), before.indexes[op.name].info
+        del ranges[op.name]
+        heir = after.find(info.label, info.properties, RANGE, info.entity)  # that it has covered
+        if info.kind == UNIQUE and heir is not None:
+            ranges[heir.info.name] = entries_of(root, heir)
+        return ranges
     index = after.indexes.get(op.spec.resolved_name())
     if index is None or not index.ordered or index.info.name in before.indexes:
         return known
