@@ -360,7 +360,7 @@ class RestrictedReads(CheckedWrites):
             ids = self._or_absent(ids, visible.nodes(ids), True)
         cuts = [0, len(ids)]
         if len(ids) > 1 and len(ids) * root.degree_max(direction, types) > _EXPAND_ROWS_MAX:
-            piece = np.cumsum(root.degree(ids, direction, types)) // _EXPAND_ROWS_MAX
+            piece = np.cumsum(root.degree_bounds(ids, direction, types)) // _EXPAND_ROWS_MAX
             cuts[1:1] = (np.flatnonzero(np.diff(piece)) + 1).tolist()
         for start, stop in pairwise(cuts):
             rows, relationships, neighbours = root.expand(ids[start:stop], direction, types)

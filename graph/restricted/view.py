@@ -39,6 +39,7 @@ __all__ = ["SHARED", "RestrictedRoot", "restricted", "rules_by_names", "stored_r
 SHARED = (
     "database",
     "dangling",  # nodes that the transaction itself has deleted
+    "degree_bounds",  # it only chooses between ways to the same relationships
     "degree_max",  # it only sizes the pieces of an expansion
     "key_id",
     "key_names",

@@ -132,6 +132,9 @@ WHOLE = {
     "CALL db.schema.relTypeProperties()": 300,
     "CALL apoc.meta.data() YIELD label RETURN count(*)": 300,
     "CALL apoc.meta.stats()": 300,
+    "CALL apoc.meta.schema() YIELD value RETURN size(keys(value))": 300,
+    "CALL apoc.meta.nodeTypeProperties() YIELD nodeType RETURN count(*)": 300,
+    "CALL llm_util.schema()": 300,
     "CALL pagerank.get() YIELD rank RETURN max(rank)": 0,
 }
 WRITERS: dict[str, Callable[[Path], GraphWriter]] = {

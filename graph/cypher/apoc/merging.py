@@ -116,23 +116,27 @@ def _merge_node(
     if not identity:
         raise ValueError("you need to supply at least one identifying property for a merge")
     _refuse_unequal(identity, "a node")
-    kinds: dict[Any, _Kind] = call.memo
-    place = (names, tuple(sorted(identity)))
-    if place not in kinds:
-        kinds[place] = _Kind(call, *place)
-    found = kinds[place].find(identity)
+    # By their first label, so that a new node is shown only to those that it may belong to.
+    kinds: dict[tuple[str, ...], dict[Any, _Kind]] = call.memo.setdefault("kinds", {})
+    keys: set[str] = call.memo.setdefault("keys", set())
+    place, alike = (names, tuple(sorted(identity))), kinds.setdefault(names[:1], {})
+    if place not in alike:
+        alike[place] = _Kind(call, *place)
+        keys.update(identity)
+    found = alike[place].find(identity)
     if not found:
         properties = {**identity, **(created or {})}
         node = call.changes.create_node(names, properties, merged=True)
-        for kind in kinds.values():
-            kind.add(names, properties, node.id)
+        for first in ((), *zip(names, strict=True)):
+            for kind in kinds.get(first, {}).values():
+                kind.add(names, properties, node.id)
         yield node
         return
     for id in found:
         if matched:
             call.changes.set_properties(NodeRef(id), matched)
-            if any(key in kind.keys for kind in kinds.values() for key in matched):
-                kinds.clear()
+            if not keys.isdisjoint(matched):
+                call.memo.clear()
         yield NodeRef(id)
 
 
@@ -169,15 +173,14 @@ def _merge_relationship(
 
 
 def _between(call: Call, source: Any, type: str, held: Map, target: Any) -> list[int]:
-    root = call.changes.root
-    # The side with fewer relationships is looked through.
-    ends = np.array([source.id, target.id], dtype=np.int64)
-    out = root.degree(ends[:1], "out", (type,))[0] <= root.degree(ends[1:], "in", (type,))[0]
-    near, far = (ends[:1], ends[1]) if out else (ends[1:], ends[0])
-    _, ids, others = root.expand(near, "out" if out else "in", (type,))
-    ids = ids[others == far]
-    if not held or not len(ids):
-        return sorted(ids.tolist())
+    """The relationships that a row finds. Pending writes are applied only if they may matter."""
+    asked, place = call.memo.setdefault("asked", set()), (source.id, type, target.id)
+    root = call.changes.root if place in asked else call.root
+    asked.add(place)
+    found, _ = root.connector("out", (type,))(source.id, target.id)
+    if not held or not found:
+        return sorted(found)
+    ids = np.array(found, dtype=np.int64)
     wanted = _key(held)
     keys = row_keys({key: root.relationship_property(ids, key) for key in held}, len(ids))
     return sorted(

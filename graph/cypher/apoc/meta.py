@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
+from itertools import chain
 from typing import Any
 
 from rayft.graph.cypher.apoc.support.definition import Namespace
@@ -11,9 +12,9 @@ from rayft.graph.cypher.apoc.support.type_names import apoc_type
 from rayft.graph.cypher.apoc.support.values import properties_from
 from rayft.graph.cypher.procedures.graph_schema import Group, Survey, survey
 from rayft.graph.cypher.procedures.procedures import Call
-from rayft.graph.cypher.procedures.schema_procedures import java_type, joined_labels
+from rayft.graph.cypher.procedures.schema_procedures import described, java_type, joined_labels
 from rayft.graph.storage.base.nested_values import dotted
-from rayft.graph.storage.schema import EXISTS, KEY, LABEL, LOOKUP, NODE, UNIQUE
+from rayft.graph.storage.schema import EXISTS, KEY, LABEL, LOOKUP, NODE
 from rayft.graph.values import Node, Relationship
 
 __all__ = ["META"]
@@ -55,14 +56,15 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
     the other, and ``count`` all of the type. Ids are negative: nothing of it is stored.
     """
     root, choice = call.root, _Choice(config)
-    joined = joined_labels(survey(root, call.budget, properties=False))
+    found = survey(root, call.budget, properties=False)
+    joined = joined_labels(found)
     labels = [label for label in sorted(root.labels()) if choice.has_label(label)]
     ids = {label: -number for number, label in enumerate(labels, 1)}
     nodes = [
         Node(id, (label,), {"name": label, "count": root.label_count(label)})
         for label, id in ids.items()
     ]
-    leaving, entering = _ends(call)
+    leaving, entering = _ends(found)
     relationships: list[Relationship] = []
     for one, name, other in sorted(joined):
         if one in ids and other in ids and choice.has_type(name):
@@ -73,9 +75,8 @@ def _graph(call: Call, config: Config) -> Iterator[Any]:
     yield nodes, relationships
 
 
-def _ends(call: Call) -> tuple[Counter[tuple[str, str]], Counter[tuple[str, str]]]:
+def _ends(found: Survey) -> tuple[Counter[tuple[str, str]], Counter[tuple[str, str]]]:
     """(label, type) -> how many relationships begin, and how many end, at such nodes."""
-    found = survey(call.root, call.budget, properties=False)
     leaving: Counter[tuple[str, str]] = Counter()
     entering: Counter[tuple[str, str]] = Counter()
     for (name, source, target), group in found.connections.items():
@@ -109,7 +110,7 @@ for _name, _argument, _text in (
 )
 def stats(call: Call) -> Iterator[Any]:
     root = call.root
-    leaving, entering = _ends(call)
+    leaving, entering = _ends(survey(root, call.budget, properties=False))
     types = {f"()-[:{name}]->()": root.type_count(name) for name in root.types()}
     types |= {f"(:{label})-[:{name}]->()": count for (label, name), count in leaving.items()}
     types |= {f"()-[:{name}]->(:{label})": count for (label, name), count in entering.items()}
@@ -149,8 +150,9 @@ _OBSERVED = (
 def _observed(call: Call, entity: str, names: tuple[str, ...], group: Group) -> Iterator[Any]:
     required = {
         key
-        for rule in call.root.constraints()
-        if (rule.entity == entity and rule.label in names and rule.kind in (EXISTS, KEY))
+        for name in names
+        for rule in call.root.constraints_on(entity, name)
+        if rule.kind in (EXISTS, KEY)
         for key in rule.properties
     }
     for key, types in group.properties.items():
@@ -196,69 +198,59 @@ def relationship_types(call: Call, config: Config) -> Iterator[Any]:
 )
 def schema(call: Call, config: Config) -> Iterator[Any]:
     found = survey(call.root, call.budget)
-    value: dict[str, Any] = {}
-    for name, group in found.relationships.items():
-        if group.count:
-            held = _described(call, "relationship", name, group)
-            value[name] = {"type": "relationship", "count": group.count, "properties": held}
+    types = found.relationships
+    held = {name: _described(call, "relationship", name, group) for name, group in types.items()}
+    value: dict[str, Any] = {
+        name: {"type": "relationship", "count": group.count, "properties": held[name]}
+        for name, group in types.items()
+        if group.count
+    }
+    others: dict[str, dict[str, None]] = {}
+    for group in found.nodes:
+        for label in group.labels if group.count else ():
+            others.setdefault(label, {}).update(dict.fromkeys(group.labels))
+    joins = _joins(found, held)
     for label in call.root.labels():
-        whole = Group((label,), call.root.label_count(label))
-        others: dict[str, None] = {}
-        for group in found.nodes:
-            if label in group.labels and group.count:
-                others.update(dict.fromkeys(o for o in group.labels if o != label))
-                for key, types in group.properties.items():
-                    whole.properties.setdefault(key, Counter()).update(types)
         value[label] = {
             "type": "node",
-            "count": whole.count,
-            "labels": list(others),
-            "properties": _described(call, NODE, label, whole),
-            "relationships": _joins(call, found, label),
+            "count": call.root.label_count(label),
+            "labels": [other for other in others.get(label, ()) if other != label],
+            "properties": _described(call, NODE, label, found.labels.get(label, Group(()))),
+            "relationships": joins.get(label, {}),
         }
     yield (value,)
 
 
 def _described(call: Call, entity: str, name: str, group: Group) -> dict[str, Any]:
-    rules = call.root.constraints_on(entity, name)
-    indexes = call.root.indexes_on(entity, name)
     found: dict[str, Any] = {}
-    for key, types in group.properties.items():
-        kinds = {rule.kind for rule in rules if key in rule.properties}
-        kind = types.most_common(1)[0][0]
-        existence = bool(kinds & {EXISTS, KEY})
-        held = {"indexed": any(key in index.properties for index in indexes)}
-        if entity == NODE:
-            held["unique"] = bool(kinds & {UNIQUE, KEY})
-        else:
-            held["array"] = kind.startswith("LIST")
-        plain = "LIST" if kind.startswith("LIST") else apoc_type(kind)
-        found[key] = {"type": plain, "existence": existence, **held}
+    for key, unique, indexed, required, kind, is_list in described(call.root, entity, name, group):
+        last = {"unique": unique} if entity == NODE else {"array": is_list}
+        found[key] = {"type": kind, "existence": required, "indexed": indexed, **last}
     return found
 
 
-def _joins(call: Call, found: Survey, label: str) -> dict[str, Any]:
-    """What relationships nodes with a label have: where a type goes both ways, those going out."""
-    joins: dict[str, Any] = {}
-    for out in (True, False):
-        fresh: dict[str, Any] = {}
-        for (name, source, target), group in sorted(found.connections.items()):
-            here, there = (source, target) if out else (target, source)
-            if label not in found.nodes[here].labels or name in joins:
-                continue
-            held = fresh.setdefault(
-                name,
-                {
-                    "count": 0,
-                    "direction": "out" if out else "in",
-                    "labels": [],
-                    "properties": _described(call, "relationship", name, found.relationships[name]),
-                },
-            )
-            held["count"] += group.count
-            known = held["labels"]
-            known += [other for other in found.nodes[there].labels if other not in known]
-        joins |= fresh
+def _joins(found: Survey, properties: dict[str, Any]) -> dict[str, dict[str, Any]]:
+    """What relationships each label's nodes have: where a type goes both ways, those going out."""
+    joins: dict[str, dict[str, Any]] = {}
+    connections = sorted(found.connections.items())
+    for direction in ("out", "in"):
+        for (name, *ends), group in connections:
+            here, there = ends if direction == "out" else reversed(ends)
+            for label in found.nodes[here].labels:
+                held = joins.setdefault(label, {}).setdefault(
+                    name,
+                    {
+                        "count": 0,
+                        "direction": direction,
+                        "labels": {},
+                        "properties": properties[name],
+                    },
+                )
+                if held["direction"] == direction:
+                    held["count"] += group.count
+                    held["labels"].update(dict.fromkeys(found.nodes[there].labels))
+    for held in chain.from_iterable(map(dict.values, joins.values())):
+        held["labels"] = list(held["labels"])
     return joins
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
@@ -35,14 +34,10 @@ _PYTHON: Final = {
 }
 
 
-def _properties(groups: list[Group]) -> list[dict[str, str]]:
-    types: dict[str, Counter[str]] = {}
-    for group in groups:
-        for key, found in group.properties.items():
-            types.setdefault(key, Counter()).update(found)
+def _properties(group: Group) -> list[dict[str, str]]:
     return [
         {"property": key, "type": _python(found.most_common(1)[0][0])}
-        for key, found in types.items()
+        for key, found in group.properties.items()
     ]
 
 
@@ -58,11 +53,8 @@ def llm_schema(call: Call, output: str) -> Iterator[Any]:
     if output.lower() not in ("prompt_ready", "raw"):
         raise ValueError("The output type is 'prompt_ready' or 'raw'.")
     found = survey(call.root, call.budget)
-    nodes = {
-        label: _properties([group for group in found.nodes if label in group.labels])
-        for label in call.root.labels()
-    }
-    relationships = {name: _properties([group]) for name, group in found.relationships.items()}
+    nodes = {label: _properties(found.labels.get(label, Group(()))) for label in call.root.labels()}
+    relationships = {name: _properties(group) for name, group in found.relationships.items()}
     joined = sorted(joined_labels(found))
     if output.lower() == "raw":
         ways = [{"start": one, "type": name, "end": other} for one, name, other in joined]

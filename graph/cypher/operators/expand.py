@@ -65,7 +65,7 @@ def expand_pieces(
     """``root.expand`` in pieces of bounded size; positions are into ``ids``."""
     if len(ids) == 1 or len(ids) * root.degree_max(direction, types) <= _EXPAND_ROWS_MAX:
         return (root.expand(ids, direction, types),)
-    ends = np.cumsum(root.degree(ids, direction, types))
+    ends = np.cumsum(root.degree_bounds(ids, direction, types))
     if ends[-1] <= _EXPAND_ROWS_MAX:
         return (root.expand(ids, direction, types),)
     return _bounded(root, ids, ends, direction, types)
@@ -178,7 +178,7 @@ class ExpandOperator(Operator):
             return
         values = boxed(self.names.evaluate(chunk, context))
         cuts = [0, *[n for n in range(1, len(ids)) if values[n] != values[n - 1]], len(ids)]
-        if context.root.degree(ids, self.direction, None).sum() < _ROWS_PER_CALL * len(cuts):
+        if context.root.degree_bounds(ids, self.direction).sum() < _ROWS_PER_CALL * len(cuts):
             yield chunk, ids, None
             return
         for start, stop in pairwise(cuts):
@@ -315,7 +315,7 @@ def relationships_between(
     types: tuple[str, ...] | None,
 ) -> Iterator[tuple[IntArray, IntArray]]:
     """Find the relationships from each source to its target, as (positions, ids)."""
-    if len(sources) <= _FEW_PAIRS:  # without the exact degrees, for which a hub may be walked
+    if len(sources) <= _FEW_PAIRS:
         each = map(root.connector(direction, types), sources.tolist(), targets.tolist())
         pairs = [(row, id) for row, (between, _) in enumerate(each) for id in between]
         if pairs:
@@ -323,13 +323,13 @@ def relationships_between(
             yield rows, relationships
         return
     opposite = _OPPOSITE[direction]
-    degrees = root.degree(sources, direction, types)
+    degrees = root.degree_bounds(sources, direction, types)
     if int(degrees.sum()) <= _FEW_ROWS:
         rows, relationships, neighbours = root.expand(sources, direction, types)
         hits = np.flatnonzero(neighbours == targets[rows])
         yield rows[hits], relationships[hits]
         return
-    there = root.degree(targets, opposite, types)
+    there = root.degree_bounds(targets, opposite, types)
     for begin, end, way, entries in (
         (sources, targets, direction, degrees),
         (targets, sources, opposite, there),

@@ -373,7 +373,7 @@ def _named_between(
     """Like ``relationships_between``, with a type for each row."""
     numbers = {name: root.type_id(name) for name in set(types)}
     wanted = np.array([-1 if numbers[name] is None else numbers[name] for name in types])
-    degrees = np.minimum(*(root.degree(ends, "both", None) for ends in (sources, targets)))
+    degrees = np.minimum(*(root.degree_bounds(ends, "both") for ends in (sources, targets)))
     plain = np.flatnonzero(degrees <= _ALL_TYPES_DEGREE_MAX)
     for rows, ids in relationships_between(root, sources[plain], targets[plain], direction, None):
         same = root.relationship_types(ids) == wanted[plain[rows]]

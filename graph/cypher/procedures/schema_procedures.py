@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Iterable, Iterator
+from itertools import product
 from typing import Any
 
 from rayft.graph.cypher.apoc.support.type_names import apoc_type
@@ -17,7 +17,7 @@ from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import objects
 from rayft.graph.values.vector import Chunk
 
-__all__ = ["SCHEMA_PROCEDURES", "chunk", "java_type", "joined_labels"]
+__all__ = ["SCHEMA_PROCEDURES", "chunk", "described", "java_type", "joined_labels"]
 
 Row = tuple[Any, ...]
 
@@ -91,13 +91,12 @@ _RELATIONSHIP_TYPES = (("relType", "string"), *_PROPERTY_TYPES)
 # the graph of labels
 
 
-def joined_labels(found: Survey) -> Counter[tuple[str, str, str]]:
+def joined_labels(found: Survey) -> dict[tuple[str, str, str], int]:
     """(label, type, label) -> how many relationships; nodes without labels are left out."""
-    joined: Counter[tuple[str, str, str]] = Counter()
+    joined: dict[tuple[str, str, str], int] = {}
     for (name, source, target), group in found.connections.items():
-        for one in found.nodes[source].labels:
-            for other in found.nodes[target].labels:
-                joined[one, name, other] += group.count
+        for way in product(found.nodes[source].labels, (name,), found.nodes[target].labels):
+            joined[way] = joined.get(way, 0) + group.count
     return joined
 
 
@@ -117,11 +116,11 @@ def _visualization(call: Call, arguments: Row) -> list[Chunk]:
 
 
 def _shown_label(root: GraphReads, label: str) -> dict[str, Any]:
-    rules = [info for info in root.constraints() if (info.entity, info.label) == (NODE, label)]
+    rules = root.constraints_on(NODE, label)
     indexes = [
         dotted(",".join(info.properties))
-        for info in root.indexes()
-        if (info.entity, info.label, info.constraint) == (NODE, label, None) and info.properties
+        for info in root.indexes_on(NODE, label)
+        if info.constraint is None and info.properties
     ]
     constraints = [f"{info.kind} ({', '.join(info.properties)})" for info in rules]
     return {"name": label, "indexes": indexes, "constraints": constraints}
@@ -156,17 +155,10 @@ def _meta(call: Call, arguments: Row) -> list[Chunk]:
     root = call.root
     found = survey(root, call.budget)
     rows: list[Row] = []
-    used = {label for group in found.nodes if group.count for label in group.labels}
-    labels = {
-        label: Group((label,)) for label in sorted(used, key=root.label_names.ids.__getitem__)
-    }
-    for group in found.nodes:
-        for label in group.labels:
-            for key, types in group.properties.items():
-                labels[label].properties.setdefault(key, Counter()).update(types)
-    for entity, groups in ((NODE, labels), ("relationship", found.relationships)):
+    for entity, groups in ((NODE, found.labels), ("relationship", found.relationships)):
         for name, group in groups.items():
-            rows += [_meta_property(root, entity, name, *item) for item in group.properties.items()]
+            for key, *rules, kind, is_list in described(root, entity, name, group):
+                rows.append((name, key, 0, *rules, kind, is_list, None, 0, 0, [], [], entity))
     joined = joined_labels(found)
     ends: dict[tuple[str, str], list[str]] = {}
     for one, name, other in sorted(joined):
@@ -178,34 +170,17 @@ def _meta(call: Call, arguments: Row) -> list[Chunk]:
     return chunk(_META, rows)
 
 
-def _meta_property(root: GraphReads, entity: str, name: str, key: str, types: Counter[str]) -> Row:
-    kind = types.most_common(1)[0][0]
-    several = kind.startswith("LIST")
-    rules = [
-        info.kind
-        for info in root.constraints()
-        if (info.entity, info.label) == (entity, name) and key in info.properties
-    ]
-    indexed = any(
-        (info.entity, info.label) == (entity, name) and key in info.properties
-        for info in root.indexes()
-    )
-    return (
-        name,
-        key,
-        0,
-        UNIQUE in rules or KEY in rules,
-        indexed,
-        EXISTS in rules or KEY in rules,
-        "LIST" if several else apoc_type(kind),
-        several,
-        None,
-        0,
-        0,
-        [],
-        [],
-        entity,
-    )
+def described(root: GraphReads, entity: str, name: str, group: Group) -> Iterator[Row]:
+    """(key, is unique, is indexed, is required, APOC's usual type, is a list) for each property."""
+    rules = root.constraints_on(entity, name)
+    unique = {key for rule in rules if rule.kind in (UNIQUE, KEY) for key in rule.properties}
+    required = {key for rule in rules if rule.kind in (EXISTS, KEY) for key in rule.properties}
+    indexed = {key for info in root.indexes_on(entity, name) for key in info.properties}
+    for key, types in group.properties.items():
+        kind = max(types, key=types.__getitem__)
+        is_list = kind.startswith("LIST")
+        shown = "LIST" if is_list else apoc_type(kind)
+        yield key, key in unique, key in indexed, key in required, shown, is_list
 
 
 # what is always so

@@ -243,11 +243,11 @@ def _node_types(call: Call, arguments: Row) -> Iterable[Chunk]:
     if {"includeRels", "excludeRels"} & (arguments[0] or {}).keys():
         raise CypherArgumentError("Nodes can be chosen by includeLabels and excludeLabels only.")
     rows: list[Row] = []
-    required = [rule for rule in call.root.constraints() if rule.kind in (EXISTS, KEY)]
     for group in survey(call.root, call.budget).nodes:
         if _chosen(arguments[0], group.labels, "Labels"):
             name = "".join(f":`{label}`" for label in group.labels)
-            keys = [k for rule in required if rule.label in group.labels for k in rule.properties]
+            rules = [rule for one in group.labels for rule in call.root.constraints_on(NODE, one)]
+            keys = [key for rule in rules if rule.kind in (EXISTS, KEY) for key in rule.properties]
             rows += [(name, list(group.labels), *found) for found in _typed(group, keys)]
     yield _chunk(_NODE_TYPES, rows)
 

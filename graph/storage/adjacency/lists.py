@@ -321,6 +321,15 @@ class Adjacency:
             degrees[outdated] = self._count(table, types, count, ids.take(outdated))
         return degrees
 
+    def entry_counts(self, types: Selection, ids: IntArray) -> IntArray:
+        """The ``entry_count`` of each of the nodes ``ids``, or another bound that is as close."""
+        lists, outdated = self._copied(types, ids)
+        if lists is not None and outdated is None:
+            return lists.of(ids)[1]
+        if _are_few(ids):
+            return np.array([self.entry_count(types, node) for node in ids.tolist()], np.int64)
+        return Stretches(self.groups, ids, types).counts()
+
     def _count(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
     ) -> IntArray:

@@ -331,6 +331,15 @@ class Reads(RootState):
         """Number of relationships of each node; ``both`` counts a self-loop once."""
         return self.topology.degrees(self.table, direction, self._selection(types), ids)
 
+    def degree_bounds(
+        self, ids: IntArray, direction: str, types: tuple[str, ...] | None = None
+    ) -> IntArray:
+        """An upper bound on each node's degree, for which no relationship is looked at."""
+        selection, bounds = self._selection(types), np.zeros(len(ids), dtype=np.int64)
+        for side in self.topology.sides(direction) if len(ids) and selection != () else ():
+            bounds += side.entry_counts(selection, ids)
+        return bounds
+
     def degree_max(self, direction: str, types: tuple[str, ...] | None = None) -> int:
         """An upper bound on any node's degree, which is computed in constant time."""
         return self.topology.degree_max(self.table, direction, self._selection(types))

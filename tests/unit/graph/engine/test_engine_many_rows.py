@@ -231,7 +231,7 @@ def test_merge_does_not_walk_or_count_the_relationships_of_a_hub(rows: int) -> N
     graph = _linked(5_100, [(node, int(node >= 5_000)) for node in range(2, 5_100)])
     graph.run("MATCH (n:N {id: 4000}) DETACH DELETE n")
     text = _planned(graph, _ROWS + "MERGE (o)<-[:K]-(n:N {id: i + 1}) RETURN count(n)")
-    with _at_most("degree", calls=0), _at_most("expand", calls=0):
+    with _at_most("degree", calls=0), _at_most("expand", calls=1, entries=rows):
         assert graph.value(text, rows=rows) == rows
 
 

@@ -71,6 +71,7 @@ class Modelled:
             degrees = root.degree(np.array(nodes), direction, types).tolist()
             assert degrees == [len(lists[node]) for node in nodes]
             assert max(degrees) <= root.degree_max(direction, types)
+            assert (root.degree_bounds(np.array(nodes), direction, types) >= degrees).all()
         for node in self.nodes[:2] + shuffled[:8]:
             pairs = list(zip(*root.expander(direction, types)(node), strict=True))
             assert pairs == [entry[2:] for entry in sorted(lists[node])]
