@@ -24,7 +24,6 @@ from rayft.graph.cypher.effects import has_state
 from rayft.graph.cypher.operators.base import Execution, pick
 from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.statement_writer import writer_of
-from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.writes.joined import in_columns
 from rayft.graph.values.vector import Chunk, Kind
@@ -72,7 +71,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
         finally:
             run.end()
     changes, counters = overlay.take_changes()
-    writer.apply(in_columns(changes, stored_root(writer.root)), counters)
+    writer.apply(in_columns(changes, writer.root), counters)
     return pick(rows, np.array(origins, dtype=np.int64), chunk_of(program.added, values).columns)
 
 
