@@ -105,6 +105,8 @@ def check_definition(definition: Definition, prepare: Callable[[str], Prepared])
         raise _refused("A trigger runs a query, and no schema command, SHOW, EXPLAIN or PROFILE")
     if prepared.in_transactions:
         raise _refused("A trigger runs in one transaction, so it cannot commit in batches")
+    if analysed.uses_gds:
+        raise _refused("A trigger cannot use gds.*, whose projections do not follow the graph")
     given = {*body.variables, *body.constants, *prepared.literals}
     if missing := sorted(analysed.parameters - given):
         raise _refused(f"Nobody gives the parameter ${missing[0]} to this trigger")

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -43,7 +44,6 @@ from rayft.graph.engine import Transaction
 from rayft.graph.errors import CorruptionError, GraphError, LimitError
 from rayft.graph.read_set import ReadSet, read_set_of
 from rayft.graph.restricted.view import restricted
-from rayft.graph.rights import Right
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Dequeue, Enqueue, Fail, Firing, Trigger, Triggers
 from rayft.graph.storage.write_set import WriteSet
@@ -288,26 +288,13 @@ class Firer:
         self, context: RequestContext, user: Request, supervision: Supervision
     ) -> QueryLimits:
         """The limits of a transaction, with the rights of ``user`` and the time for one trigger."""
-        executor, transaction, record = (
-            self._executor,
-            _transaction(context),
-            context.database.record,
-        )
-        guard = executor.guard
-
-        def authorize(right: Right, name: str) -> None:
-            guard.authorize(user, record, right, name)
-
+        executor, transaction = self._executor, _transaction(context)
+        guard, record = executor.guard, context.database.record
         seconds = min(supervision.seconds, executor.settings.seconds_max / 2)
-        return QueryLimits(
-            clock=executor.runtime.clock,
+        return replace(
+            executor.limits_of(transaction, supervision.cancelled, supervision.before_rows),
             deadline_s=executor.runtime.clock() + seconds,
-            cancelled=supervision.cancelled,
-            memory_bytes_max=executor.settings.bytes_max,
-            authorize=authorize,
-            memory=executor.memory,
-            owner=transaction,
-            before_rows=supervision.before_rows,
+            authorize=partial(guard.authorize, user, record),
             caller=lambda _: caller_of(replace(transaction, request=user), guard, None),
             restrictions=guard.restrictions(user, record),
         )

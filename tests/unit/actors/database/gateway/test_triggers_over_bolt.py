@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from itertools import count
 from pathlib import Path
@@ -151,6 +152,57 @@ def test_an_invoker_gains_no_right_by_a_trigger(db: Tenant) -> None:
     with pytest.raises(ClientError, match="`own` has failed"):
         db.run("CREATE ({id: 2})", user=user)
     assert db.run(AUDITED) == [1]
+
+
+# --------------------------------------------------------------------- with other features
+
+
+def test_the_examples_of_the_guide(db: Tenant) -> None:
+    page = (Path(__file__).parents[5] / "docs/guides/triggers.md").read_text()
+    blocks = "".join(re.findall(r"```cypher\n(.*?)```", page, re.DOTALL))
+    stamp, audit, show, drop, install, _ = blocks.replace("'neo4j'", f"'{db.name}'").split(";")
+    db.run(stamp, audit, install, "CREATE (:P {a: 1})", "MATCH (p:P) SET p.a = 2")
+    assert len(db.run(show)) == 3
+    found = "MATCH (p:P), (a:Audit) RETURN p.created IS NOT NULL, p.source, a.old, a.new"
+    assert db.run(drop, found) == [[True, "web", 1, 2]]
+
+
+@pytest.mark.parametrize("phase", ["BEFORE", "AFTER"])
+def test_each_batch_of_a_statement_fires(db: Tenant, phase: str) -> None:
+    counting = "CREATE (:Audit {of: size(createdVertices)})"
+    db.run(f"CREATE TRIGGER t ON CREATE {phase} COMMIT EXECUTE {counting}")
+    db.run("UNWIND range(1, 5) AS i CALL (i) { CREATE () } IN TRANSACTIONS OF 2 ROWS")
+    assert db.run(AUDITED) == [1, 2, 2]
+
+
+@pytest.mark.parametrize("phase", ["BEFORE", "AFTER"])
+def test_a_trigger_reads_and_stores_nested_values(db: Tenant, phase: str) -> None:
+    db.site.run(f"ALTER DATABASE {db.name} SET OPTION nestedProperties true")
+    log = "UNWIND setVertexProperties AS c CREATE (:Audit {of: {old: c.old, new: c.new}})"
+    db.run("CREATE (:P {a: {b: [[1]]}})", f"CREATE TRIGGER t {phase} COMMIT EXECUTE {log}")
+    db.run("MATCH (p:P) SET p.a.b = 2")
+    assert db.run(AUDITED) == [{"old": {"b": [[1]]}, "new": {"b": 2}}]
+
+
+def test_a_firing_waits_while_its_database_is_full(db: Tenant) -> None:
+    db.site.run(f"ALTER DATABASE {db.name} SET OPTION memoryLimit '1MB'")
+    large = "CREATE (:Audit {of: 1, text: apoc.text.repeat('x', 2000000)})"
+    db.run(f"CREATE TRIGGER t AFTER COMMIT EXECUTE {large}", "CREATE ()")
+    ((backlog, error),) = db.run("SHOW TRIGGERS YIELD backlog, `last error`")
+    assert backlog == 1 and "memoryLimit" in error
+    db.site.run(f"ALTER DATABASE {db.name} SET OPTION memoryLimit '10MB'")
+    db.site.skip(2 * limits.TRIGGER_RETRY_SECONDS)
+    assert db.run(AUDITED) == [1]
+
+
+def test_the_stream_of_changes_has_the_writes_of_triggers(db: Tenant) -> None:
+    db.site.run(f"ALTER DATABASE {db.name} SET OPTION txLogEnrichment 'FULL'")
+    db.run(BEFORE, AFTER, "CREATE (:P {id: 1})")
+    changes = db.run(
+        "CALL db.cdc.earliest() YIELD id AS start CALL db.cdc.query(start) YIELD txId, event "
+        "WITH txId, collect(event.labels[0]) AS labels ORDER BY txId RETURN labels"
+    )
+    assert changes == [["P", "Audit"], ["Audit"]]
 
 
 # --------------------------------------------------------------------- APOC and metrics

@@ -10,7 +10,7 @@ import pytest
 from little_cluster import GATEWAY, LittleCluster
 from machines import Machines
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -164,6 +164,7 @@ def test_only_its_own_event_fires_a_trigger_and_no_trigger_does(phase: str) -> N
         (trigger("BEFORE", "UNWIND [1] AS createdVertices RETURN 1"), b"predefined"),
         (trigger("BEFORE", "WITH 1 AS createdVertices RETURN 1"), b"predefined"),
         (trigger("AFTER", "CALL { CREATE () } IN TRANSACTIONS"), b"in batches"),
+        (trigger("AFTER", "CALL gds.wcc.stats('g')"), b"cannot use gds"),
         (trigger("AFTER", "CREATE INDEX ON :A(b)"), b"Invalid input"),
         (trigger("AFTER", f"RETURN '{'x' * 16_000}'"), b"at most 16000"),
         (trigger("AFTER", "RETURN 1", name="taken"), b"exists already"),
@@ -180,6 +181,13 @@ def test_a_wrong_definition_is_refused(statement: str, reason: bytes) -> None:
     bench = Bench(trigger("AFTER", "RETURN 1", name="taken"), "DROP TRIGGER t IF EXISTS")
     assert reason in bench.reply(bench.write(statement)).body
     assert bench.rows("SHOW TRIGGERS YIELD `trigger name`") == ["taken"]
+
+
+def test_no_trigger_is_created_before_the_end_of_an_upgrade() -> None:
+    bench = Bench()
+    bench.leader.machine.replica.format = formats.TRIGGERS - 1
+    assert b"Triggers" in bench.reply(bench.write(trigger("BEFORE", AUDIT))).body
+    assert bench.rows(STATE) == []
 
 
 def test_a_predefined_variable_is_known_everywhere_and_trigger_is_still_a_name() -> None:
