@@ -25,7 +25,7 @@ from rayft.graph.cypher.operators.base import Execution, pick
 from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.statement_writer import writer_of
 from rayft.graph.storage.overlay import Overlay
-from rayft.graph.storage.writes.joined import in_columns
+from rayft.graph.storage.writes.regrouped import in_columns
 from rayft.graph.values.vector import Chunk, Kind
 
 __all__ = ["run_piece"]
@@ -71,7 +71,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
         finally:
             run.end()
     changes, counters = overlay.take_changes()
-    writer.apply(in_columns(changes, writer.root), counters)
+    writer.apply(in_columns(writer.root, changes), counters)
     return pick(rows, np.array(origins, dtype=np.int64), chunk_of(program.added, values).columns)
 
 

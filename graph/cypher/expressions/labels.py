@@ -8,6 +8,7 @@ asked together.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from operator import contains
 from typing import Any, Protocol
 
 import numpy as np
@@ -32,6 +33,8 @@ __all__ = ["MatchesLabelsNode", "given_names", "rows_by_names"]
 
 # Gathers of a chunk in a millisecond or two, after which the time is looked at.
 _NAMES_AT_ONCE = 256
+# No type has this number, and no deleted relationship.
+_UNKNOWN = -2
 
 
 def given_names(value: Any) -> tuple[str, ...]:
@@ -66,6 +69,7 @@ class _Entities(Protocol):
 
     def known(self, name: str) -> bool: ...
     def has(self, name: str) -> BoolArray: ...
+    def has_each(self, names: list[str]) -> BoolArray: ...
     def any(self) -> BoolArray: ...
     def take(self, rows: IntArray) -> _Entities: ...
 
@@ -83,6 +87,10 @@ class _Nodes:
     def has(self, name: str) -> BoolArray:
         found: BoolArray = self.root.has_label(self.ids, name)
         return found
+
+    def has_each(self, names: list[str]) -> BoolArray:
+        places, sets = self.root.label_sets(self.ids)
+        return np.array([*map(contains, map(sets.__getitem__, places.tolist()), names)], np.bool_)
 
     def any(self) -> BoolArray:
         found: BoolArray = self.root.has_any_label(self.ids)
@@ -121,6 +129,12 @@ class _Relationships:
         found: BoolArray = self.types == number
         return found
 
+    def has_each(self, names: list[str]) -> BoolArray:
+        numbers = {name: self.root.type_id(name) for name in set(names)}
+        known = {name: number for name, number in numbers.items() if number is not None}
+        found: BoolArray = self.types == np.array([known.get(name, _UNKNOWN) for name in names])
+        return found
+
     def any(self) -> BoolArray:
         return np.ones(len(self.types), dtype=np.bool_)
 
@@ -141,6 +155,9 @@ class _Virtual:
 
     def has(self, name: str) -> BoolArray:
         return np.array([name in names for names in self.names], dtype=np.bool_)
+
+    def has_each(self, names: list[str]) -> BoolArray:
+        return np.array([*map(contains, self.names, names)], np.bool_)
 
     def any(self) -> BoolArray:
         return np.array(list(map(bool, self.names)), dtype=np.bool_)
@@ -204,6 +221,8 @@ class MatchesLabelsNode(Compiled):
         if len(values) == 1:
             names = given_names(values[0])
             return _has_names(entities, names, term.every, chunk.length, context)
+        if all(type(value) is str and value for value in values):
+            return entities.has_each(values)
         found = np.zeros(chunk.length, dtype=np.bool_)
         for names, rows in rows_by_names(values).items():
             some = entities.take(rows)

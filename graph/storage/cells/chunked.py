@@ -475,17 +475,15 @@ class Chunked:
             order = self._order = sorted(self.chunks)
         return order
 
-    def first_cell(self, owner: int) -> int:
-        """The first cell of one id, which is zero if the id has nothing here."""
+    def __contains__(self, owner: int) -> bool:
+        """Whether an id has cells here. Its first cell is returned, which is zero if not."""
         chunk = self.chunks.get(owner >> CHUNK_BITS)
         if chunk is None:
             return False
         if not chunk.is_read:
             chunk.load()
         offset, edits = owner & CHUNK_MASK, chunk.edits
-        return edits[offset][0] if offset in edits else chunk.views[0][offset]  # type: ignore[no-any-return]
-
-    __contains__ = first_cell  # ``in`` makes a boolean of it, and a bitmap's cells are booleans
+        return edits[offset][0] if offset in edits else chunk.views[0][offset]  # type: ignore[return-value]
 
     def own(self, number: int) -> Arrays:
         """Return a chunk's arrays for writing in place, creating or copying them if need be."""

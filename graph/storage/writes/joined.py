@@ -2,8 +2,6 @@
 
 A write set has a step for each type, so a batch of irregular data has hundreds of tiny steps, and
 each would pay for dozens of NumPy calls. The result is the same.
-
-Many changes of single entities are likewise cheaper as a few columns (``in_columns``).
 """
 
 from __future__ import annotations
@@ -16,25 +14,19 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.storage.entity_changes import (
-    NewNode,
     NewRelationship,
-    NodeValue,
-    RelationshipValue,
 )
-from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import ANY_TYPE, Schema
-from rayft.graph.storage.write_set import CreateRelationships, Step, WriteSet, names_in
+from rayft.graph.storage.write_set import CreateRelationships, Step, WriteSet
 from rayft.graph.values.vector import IntArray, Vector
 
-__all__ = ["JoinedRelationships", "in_columns", "may_join", "unjoined", "with_joined_creations"]
+__all__ = ["JoinedRelationships", "may_join", "unjoined", "with_joined_creations"]
 
 # Fewer steps are sooner applied one by one. A step with more rows pays for its own calls.
 _STEPS_MIN = 24
 _ROWS_MAX = 512
 # Other threads run between two joined steps.
 _STEPS_MAX = 1_024
-# So many changes of single entities take as long as one operation.
-_CHANGES_PER_OPERATION = 8
 
 
 @dataclass(slots=True)
@@ -105,44 +97,3 @@ def _joined(steps: list[Any]) -> JoinedRelationships:
     ids, sources, targets, places = table.take(order, axis=1)
     properties = {key: Vector.from_values(column).take(order) for key, column in values.items()}
     return JoinedRelationships(ids, steps[0].type, sources, targets, properties, steps, places)
-
-
-def in_columns(write_set: WriteSet, root: RootState) -> WriteSet:
-    """An overlay's write set as few operations with the same effect, if it has few sorts of steps.
-
-    Creations come first, and each cell gets its last value only. Steps that bring new names keep
-    their order, on which the order of the catalog depends.
-    """
-    merged = set(map(id, write_set.merged))
-    nodes, relationships, cells = groups = [dict[Any, Any]() for _ in range(3)]
-    for step in write_set.steps:
-        if type(step) is NewNode:
-            nodes.setdefault((step.labels, id(step) in merged, *step.properties), []).append(step)
-        elif type(step) is NewRelationship:
-            sort = step.type, id(step) in merged, *step.properties
-            relationships.setdefault(sort, []).append(step)
-        elif type(step) is NodeValue or type(step) is RelationshipValue:
-            cells.setdefault((type(step) is NodeValue, step.key), {})[step.id] = step.value
-        else:
-            return write_set
-    catalog = root.label_names, root.type_names, root.key_names
-    if len(write_set.steps) < _CHANGES_PER_OPERATION * sum(map(len, groups)) or not all(
-        name in known.ids
-        for known, names in zip(catalog, names_in(write_set.steps), strict=True)
-        for name in set(names)
-    ):
-        return write_set
-    joined = WriteSet(allows_nested=write_set.allows_nested)
-    for (name, is_merged, *keys), steps in (nodes | relationships).items():
-        ids = [step.id for step in steps]
-        columns = {k: Vector.from_values([step.properties[k] for step in steps]) for k in keys}
-        if type(steps[0]) is NewNode:
-            joined.create_nodes(ids, name, columns)
-        else:
-            sources, targets = [step.source for step in steps], [step.target for step in steps]
-            joined.create_relationships(ids, name, sources, targets, columns)
-        joined.merged += joined.steps[-1:] * is_merged
-    for (of_node, key), values in cells.items():
-        put = joined.set_node_property if of_node else joined.set_relationship_property
-        put([*values], key, Vector.from_values([*values.values()]))
-    return joined

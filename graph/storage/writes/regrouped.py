@@ -5,6 +5,8 @@ checked them, so only their outcome matters. No id is used twice, and an entity 
 between its creation and its deletion. So the outcome is the same in this order: all creations, the
 last value of each cell, the changes of labels, all deletions.
 
+The same holds for the changes that a piece of a large statement has made in an overlay.
+
 The counters of the regrouped steps leave out values that were overwritten.
 """
 
@@ -31,6 +33,7 @@ from rayft.graph.storage.entity_changes import (
     RelationshipValue,
 )
 from rayft.graph.storage.reading.indexes import IndexReads
+from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.write_set import (
     CreateNodes,
     CreateRelationships,
@@ -39,16 +42,21 @@ from rayft.graph.storage.write_set import (
     SetNodeProperty,
     SetRelationshipProperty,
     Step,
+    WriteSet,
+    names_in,
 )
 from rayft.graph.storage.writes.joined import JoinedRelationships, may_join
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["CHANGES_MIN", "regrouped"]
+__all__ = ["CHANGES_MIN", "in_columns", "regrouped"]
 
 # Fewer changes are sooner applied in their order.
 CHANGES_MIN = 128
 # An operation costs as much as so many single changes, and makes its chunks leave their blocks.
 _ROWS_MIN = 32
+# Unchecked changes are validated, too, so operations pay sooner: with so many for each of them.
+_UNCHECKED_ROWS_MIN = 8
+_IN_COLUMNS = {NewNode, NewRelationship, NodeValue, RelationshipValue}
 
 _ID, _VALUE, _TYPE = map(attrgetter, ("id", "value", "type"))
 _SOURCE, _TARGET, _PROPERTIES = map(attrgetter, ("source", "target", "properties"))
@@ -59,23 +67,48 @@ def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step] |
 
     Returns None if a change needs an entity that is missing, or creates one that exists.
     """
-    kinds: dict[type, list[Any]] = defaultdict(list)
-    for change in changes:
-        kinds[type(change)].append(change)
+    kinds = _by_kind(changes)
     if not _references_hold(root, kinds):
         return None
     labellings: list[Step] = []
     if kinds[LabelAdded] or kinds[LabelRemoved]:
         labellings = [c for c in changes if type(c) is LabelAdded or type(c) is LabelRemoved]
     return [
-        *_node_creations(kinds[NewNode]),
-        *_relationship_creations(root, kinds[NewRelationship]),
-        *_settings(SetNodeProperty, kinds[NodeValue]),
-        *_settings(SetRelationshipProperty, kinds[RelationshipValue]),
+        *_node_creations(kinds[NewNode], _ROWS_MIN),
+        *_relationship_creations(kinds[NewRelationship], _ROWS_MIN, root.schema),
+        *_settings(SetNodeProperty, kinds[NodeValue], _ROWS_MIN),
+        *_settings(SetRelationshipProperty, kinds[RelationshipValue], _ROWS_MIN),
         *labellings,
         *_deletions(DeleteRelationships, kinds[RelationshipDeleted]),
         *_deletions(DeleteNodes, kinds[NodeDeleted]),
     ]
+
+
+def in_columns(root: IndexReads, write_set: WriteSet) -> WriteSet:
+    """An overlay's write set as a few operations if that pays, and else as it is.
+
+    Steps that bring new names keep their order, on which the order of the catalog depends.
+    """
+    kinds, catalog = _by_kind(write_set.steps), (root.label_names, root.type_names, root.key_names)
+    names = zip(catalog, map(set, names_in(write_set.steps)), strict=True)
+    if kinds.keys() - _IN_COLUMNS or any(n not in known.ids for known, some in names for n in some):
+        return write_set
+    merged, joined = set(map(id, write_set.merged)), WriteSet(allows_nested=write_set.allows_nested)
+    for kind, grouped in ((NewNode, _node_creations), (NewRelationship, _relationship_creations)):
+        joined.steps += grouped([one for one in kinds[kind] if id(one) not in merged], 2)
+        steps = [*grouped([one for one in kinds[kind] if id(one) in merged], 2)]
+        joined.extend(WriteSet(steps, steps))
+    joined.steps += _settings(SetNodeProperty, kinds[NodeValue], 2)
+    joined.steps += _settings(SetRelationshipProperty, kinds[RelationshipValue], 2)
+    pays = _UNCHECKED_ROWS_MIN * len(joined.steps) <= len(write_set.steps)
+    return joined if pays else write_set
+
+
+def _by_kind(changes: Iterable[Step]) -> dict[type, list[Any]]:
+    kinds: dict[type, list[Any]] = defaultdict(list)
+    for change in changes:
+        kinds[type(change)].append(change)
+    return kinds
 
 
 def _references_hold(root: IndexReads, kinds: dict[type, list[Any]]) -> bool:
@@ -99,27 +132,31 @@ def _are_known(
     return not exist(ids[ids < unused]).any() and bool(exist(_array(needed - new)).all())
 
 
-def _node_creations(changes: list[NewNode]) -> Iterator[Step]:
+def _node_creations(changes: list[NewNode], rows_min: int) -> Iterator[Step]:
     shapes: dict[Any, list[NewNode]] = defaultdict(list)
     for change in sorted(changes, key=_ID):
         shapes[change.labels, *change.properties].append(change)
     for (labels, *keys), some in shapes.items():
-        if len(some) < _ROWS_MIN:
+        if len(some) < rows_min:
             yield from some
         else:
             yield CreateNodes(_array(map(_ID, some)), labels, _columns(some, keys))
 
 
-def _relationship_creations(root: IndexReads, changes: list[NewRelationship]) -> Iterator[Step]:
+def _relationship_creations(
+    changes: list[NewRelationship], rows_min: int, schema: Schema | None = None
+) -> Iterator[Step]:
+    """With a ``schema``, several types may share one step, which cannot be encoded."""
     shapes: dict[Any, list[NewRelationship]] = defaultdict(list)
     for change in sorted(changes, key=_ID):
         shapes[change.type, *change.properties].append(change)
     joinable: dict[Any, list[list[NewRelationship]]] = defaultdict(list)
     for (name, *keys), some in shapes.items():
-        joinable[None if may_join(root.schema, name, keys) else name, *keys].append(some)
+        is_free = schema is not None and may_join(schema, name, keys)
+        joinable[None if is_free else name, *keys].append(some)
     for (name, *keys), parts in joinable.items():
         some = sorted(chain.from_iterable(parts), key=_ID)
-        if len(some) < _ROWS_MIN:
+        if len(some) < rows_min:
             yield from some
             continue
         ids, sources, targets = (_array(map(field, some)) for field in (_ID, _SOURCE, _TARGET))
@@ -133,13 +170,13 @@ def _relationship_creations(root: IndexReads, changes: list[NewRelationship]) ->
 
 
 def _settings(
-    operation: type[SetNodeProperty | SetRelationshipProperty], changes: list[Any]
+    operation: type[SetNodeProperty | SetRelationshipProperty], changes: list[Any], rows_min: int
 ) -> Iterator[Step]:
     by_key: dict[str, dict[int, Any]] = defaultdict(dict)
     for change in changes:
         by_key[change.key][change.id] = change
     for key, last in by_key.items():
-        if len(last) < _ROWS_MIN:
+        if len(last) < rows_min:
             yield from last.values()
         else:
             some = sorted(last.values(), key=_ID)
