@@ -44,7 +44,7 @@ def damaged_places(server: Server) -> list[Place]:
     return [
         (name, file, at, size)
         for name, file, at, size, *_ in rows
-        if block_name(files[f"snapshots/{file_name(file)}"][at : at + size]) != name
+        if block_name(files.get(f"snapshots/{file_name(file)}", b"")[at : at + size]) != name
     ]
 
 

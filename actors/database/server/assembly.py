@@ -225,9 +225,11 @@ class Assembly:
         self.wal = WriteAheadLog(disk)
         recovered = self.wal.open()
         newest = self.settings.newest_format
-        self.snapshots = SnapshotStore(disk, clock=self._around.clock, newest_format=newest)
-        self.case = resume(disk, self.snapshots)
         self.is_witness = self.directory.identity.witness
+        self.snapshots = SnapshotStore(
+            disk, clock=self._around.clock, newest_format=newest, has_graphs=not self.is_witness
+        )
+        self.case = resume(disk, self.snapshots)
         self.replica = WitnessReplica(newest) if self.is_witness else Replica(newest)
         try:
             mark, membership = self._load_state()

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from weakref import WeakValueDictionary
 
 from rayft.actors.base import limits
+from rayft.actors.base.logs import log
 from rayft.actors.database.storage.block_files import (
     BlockFile,
     BlockWriter,
@@ -18,6 +19,7 @@ from rayft.actors.database.storage.block_files import (
 from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
 from rayft.actors.database.storage.damage import Damage, OnDamage
 from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.spares import Spares
 from rayft.graph.errors import CorruptionError
 
 __all__ = ["BlockDirectory", "Draft"]
@@ -42,6 +44,7 @@ class BlockDirectory:
         self._disk = disk
         self._directory = directory
         self.damage = Damage(on_damage)
+        self.spares = Spares(disk, directory)
         # Whether checkpoints are taken to free disk space, and the files that they are to empty.
         self.frees_space = False
         self.to_empty: frozenset[int] = frozenset()
@@ -51,19 +54,31 @@ class BlockDirectory:
         self._open: WeakValueDictionary[int, BlockFile] = WeakValueDictionary()
         self._next_number = max(self._numbers(), default=0) + 1
 
-    def open(self, manifest: Manifest) -> Checkpoint:
-        """Map a manifest's files. Raises ``CorruptionError`` if one is missing or too short."""
+    def open(self, manifest: Manifest, *, may_lack: bool = False) -> Checkpoint:
+        """Map a manifest's files.
+
+        Raises ``CorruptionError`` if one is missing or too short, unless it ``may_lack`` blocks.
+        """
         files = {}
         for number, length in manifest.lengths.items():
-            path = self._path(number)
-            try:
-                file = self._open.get(number) or BlockFile(self._disk, path, self._on_bad_block)
-            except FileNotFoundError:
-                raise CorruptionError(f"its file {path} is missing") from None
-            if file.size < length:
-                raise CorruptionError(f"its file {path} ends too early")
+            file = self._open.get(number)
+            file = file or BlockFile(
+                self._disk, self._path(number), self._on_bad_block, length=length
+            )
+            if file.loss and not may_lack:
+                raise CorruptionError(f"its file {file.loss}")
             files[number] = self._open[number] = file
+        with self._lock:  # a missing file keeps its number
+            self._next_number = max(self._next_number, max(files, default=0) + 1)
         return Checkpoint(manifest, files)
+
+    def note_losses(self) -> None:
+        """Note the blocks in the missing parts of the base's files as damaged."""
+        base, damage = self.base, self.damage
+        for number, file in base.files.items():
+            for name, _, offset, size, *_ in base.table.rows(number).tolist() if file.loss else ():
+                if offset + size > file.present_bytes and name not in damage.copies:
+                    damage.missing[name] = file.loss
 
     def named_base(self) -> tuple[str, Checkpoint]:
         with self._lock:
@@ -84,8 +99,13 @@ class BlockDirectory:
         if was_viewed:
             damage.on_rot(what)
         if (copy := damage.copies.get(name)) is not None:
-            return copy
+            return bytes(copy)
         base = self.base
+        is_opening = not base.manifest.top or (place == base.manifest.settled and not was_viewed)
+        if is_opening and (copy := self.spares.block(name)) is not None:
+            log.critical("a damaged block was read from its spare", reason=what)
+            damage.mend(name, copy)
+            return copy
         if place == base.manifest.settled:  # no other server has these rows
             damage.on_damage(what)
         if (row := base.table.get(name)) is not None and row.place != place:

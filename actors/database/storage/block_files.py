@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import TypeAlias
 
-from rayft.actors.database.storage.disk import AppendFile, Disk
+from rayft.actors.database.storage.disk import AppendFile, Disk, MappedFile
 from rayft.graph.storage.base.blocks import block_name
 
 __all__ = [
@@ -56,22 +56,43 @@ def file_number(name: str) -> int | None:
     return int(digits) if digits != name and digits.isdecimal() else None
 
 
+class _Missing:
+    """Stands for a file that is gone."""
+
+    view = memoryview(b"")
+
+    def read(self, offset: int, size: int) -> bytes:
+        return b""
+
+
 class BlockFile:
     """An open file of blocks. It stays readable after its removal, while anything refers to it.
 
-    ``is_verified`` says that this process has just written the file. Thread-safe.
+    ``is_verified`` says that this process has just written the file. A file that is shorter than
+    ``length``, or missing, has a ``loss``, and the blocks that it lacks are damaged. Thread-safe.
     """
 
     def __init__(
-        self, disk: Disk, path: str, on_bad_block: OnBadBlock, *, is_verified: bool = False
+        self,
+        disk: Disk,
+        path: str,
+        on_bad_block: OnBadBlock,
+        *,
+        is_verified: bool = False,
+        length: int = 0,
     ) -> None:
         self._path = path
-        self._file = disk.map(path)
+        try:
+            self._file: MappedFile = disk.map(path)
+            self.loss = f"{path} ends too early" if len(self._file.view) < length else ""
+        except FileNotFoundError:
+            self._file, self.loss = _Missing(), f"{path} is missing"
         self._on_bad_block = on_bad_block
         self._is_verified = is_verified
         self._verified: set[int] = set()  # offsets
         self._viewed: set[int] = set()  # likewise
-        self.size = len(self._file.view)
+        self.present_bytes = len(self._file.view)
+        self.size = max(self.present_bytes, length)
         self.is_left = False  # its blocks are moving to newer files
 
     def view(self, place: Place) -> memoryview:
@@ -96,6 +117,7 @@ class BlockFile:
             return found
         self._is_verified = False
         self._verified.discard(offset)
+        found = self.loss if offset + place[3] > self.present_bytes else found
         return self._on_bad_block(place, found, offset in self._viewed)
 
     def is_sound(self, place: Place) -> bool:

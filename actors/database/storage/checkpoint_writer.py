@@ -82,7 +82,7 @@ class CheckpointWriter(MendingSink):
         self._copied: set[bytes] = set()  # directories of other checkpoints
         self._looked_at = -SYNC_BYTES  # the size of the file when the disk last had room
         self.taken_over: list[StoredGraph] = []  # that were given, and have the same top here
-        self.mended: dict[bytes, bytes] = {}  # good copies of damaged blocks, which are written
+        self.mended: Mapping[bytes, bytes | memoryview] = {}  # good copies, which are written
 
     def keep(self, name: bytes) -> bool:
         return name in self._added or self._base.table.get(name) is not None
@@ -130,7 +130,9 @@ class CheckpointWriter(MendingSink):
         new_bytes = self._file.size
         moved = mended + self._merge()
         moved_bytes = self._file.size - new_bytes
-        table.finish(self._add, must_settle=table.settled.place in moved)
+        settled = table.settled.place
+        is_damaged = settled is not None and settled[0] in self.mended
+        table.finish(self._add, must_settle=is_damaged or settled in moved)
         files = {**base.files, **self._file.finish()}
         checkpoint = Checkpoint(Manifest.of(catalog.top, table, files), files, base.shared)
         if table.settled is not base.table.settled:
@@ -236,7 +238,7 @@ class CheckpointWriter(MendingSink):
         damaged = [row for row in rows if row.file in self._base.files]
         for row in damaged:
             self._base.files[row.file].is_left = True
-            _, file, offset, _ = self._add(row.name, self.mended[row.name])
+            _, file, offset, _ = self._add(row.name, bytes(self.mended[row.name]))
             self._table.set(row._replace(file=file, offset=offset))
         return [row.place for row in damaged]
 

@@ -45,9 +45,9 @@ class Damage:
         self.may_have_last_copy: Callable[[], bool] = lambda: False
         self.missing: dict[bytes, str] = {}  # those without a good copy, with what is wrong
         self.lost: set[bytes] = set()  # those of them that a repair has failed for
-        self.copies: dict[bytes, bytes] = {}  # that no checkpoint has written yet
+        self.copies: dict[bytes, bytes | memoryview] = {}  # that no checkpoint has written yet
 
-    def mend(self, name: bytes, data: bytes) -> None:
+    def mend(self, name: bytes, data: bytes | memoryview) -> None:
         """Take the verified bytes of a damaged block."""
         self.copies[name] = data
         self.forget(name)

@@ -40,8 +40,8 @@ from rayft.actors.database.storage.snapshot_file import (
     SNAPSHOT_MAGIC,
     FileReader,
     file_pieces,
-    read_parts,
 )
+from rayft.actors.database.storage.spares import verified
 from rayft.actors.raft.membership import Membership
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
@@ -113,6 +113,7 @@ class SnapshotStore:
 
     ``on_damage`` is called by whichever thread finds a damaged block. By default it raises
     ``DirectoryRefused``. A store that is ``read_only`` only reads the snapshots of another process.
+    That of a server which ``has_graphs`` keeps spares, and goes on without a part of its blocks.
 
     Raises:
         DirectoryRefused: the newest snapshot is damaged.
@@ -127,6 +128,7 @@ class SnapshotStore:
         newest_format: int = formats.NEWEST,
         *,
         read_only: bool = False,
+        has_graphs: bool = False,
     ) -> None:
         self.directory = directory
         self.on_damage: OnDamage = _refuse
@@ -140,12 +142,15 @@ class SnapshotStore:
         self._incoming: Incoming | None = None
         self._lacking_bytes = 0  # that the last checkpoint had no room for
         self._read_only = read_only
+        self._has_graphs = has_graphs
         if not read_only:
             disk.make_directory(directory)
             for name in disk.names(directory):
                 if name.endswith((".tmp", ".part")):
                     disk.remove(self._path(name))
         self.blocks = BlockDirectory(disk, directory, lambda what: self.on_damage(what))
+        if has_graphs:
+            self.blocks.spares.mend_snapshot(self.newest() or "")
 
     @property
     def disk(self) -> Disk:
@@ -227,7 +232,12 @@ class SnapshotStore:
             graph.checkpoint = written.checkpoint
         self.blocks.end(draft)
         self._remove_unused_blocks()
+        self._renew_spares()
         return written
+
+    def _renew_spares(self) -> None:
+        if self._has_graphs:
+            self.blocks.spares.renew(self.blocks.named_base, self.blocks.room_bytes())
 
     def save(self, meta: SnapshotMeta, stream: Iterable[bytes]) -> str:
         """Write a snapshot's file durably, remove the older ones, and return its name."""
@@ -266,6 +276,7 @@ class SnapshotStore:
             if pages := checkpoint.catalog.database_pages:
                 meta = replace(meta, databases=[page.contents for page in pages])
             self.blocks.build_on(name, checkpoint)
+            self.blocks.note_losses()
             if self._read_only:  # it never learns that the others are removed
                 self._checkpoints = {name: checkpoint}
             return meta, StoredGraphs(checkpoint, saved)
@@ -285,9 +296,12 @@ class SnapshotStore:
         with self._lock:
             if name not in self._checkpoints:
                 meta, stream = self.load(name)
+                may_lack = meta.log_format >= formats.REPAIR and (
+                    self._has_graphs or self._read_only
+                )
                 try:
                     self._checkpoints[name] = (
-                        self.blocks.open(Manifest.decode(b"".join(stream)))
+                        self.blocks.open(Manifest.decode(b"".join(stream)), may_lack=may_lack)
                         if meta.is_checkpoint
                         else None
                     )
@@ -333,15 +347,13 @@ class SnapshotStore:
         return outgoing.read(offset, size, self.blocks.damage.lost)
 
     def _verified_file(self, name: str) -> bytes:
-        data = self._disk.read(self._path(name))
-        reader = FileReader(*read_parts([data]), SNAPSHOT_MAGIC)
+        with suppress(CorruptionError):
+            return verified(self._disk.read(self._path(name)))
+        self.blocks.spares.mend_snapshot(name)
         try:
-            reader.head()
-            for _ in reader.stream():
-                pass
+            return verified(self._disk.read(self._path(name)))
         except CorruptionError as error:
             self.on_damage(f"{self._path(name)} is damaged: {error.message}")
-        return data
 
     # ----------------------------------------------------------------- from the leader
 
@@ -418,6 +430,7 @@ class SnapshotStore:
         """Remove the snapshots before ``name`` once that is loaded, and all unused block files."""
         self._remove_older_files(name)
         self._remove_unused_blocks()
+        self._renew_spares()
 
     def set_aside(self, folder: str) -> None:
         """Move all files to another folder, because the state in them is wrong."""

@@ -24,6 +24,7 @@ from rayft.actors.database.server.repair.rebuilding import Rebuilder, SideReplic
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.state_machine.log_archiving import NOTE_SECONDS
+from rayft.actors.database.storage import spares
 from rayft.actors.database.storage.block_files import file_name
 from rayft.actors.database.storage.checkpoint import StoredGraphs
 from rayft.actors.database.storage.disk import Disk
@@ -127,7 +128,8 @@ class Erasure:
             holders += [["branch", name, remedy] for name in sorted(branches)]
             while not self._thread.remove_saved_indexes(set()):
                 yield
-        files = set(_names(self._disk, self._snapshots.directory))
+        names = _names(self._disk, self._snapshots.directory)
+        files = {name for name in names if not name.endswith(spares.SUFFIX)}
         if (yield from self._space.empty_files(0.0)):
             raise GraphError("a file is damaged, or its disk has no room to rewrite it")
         yield from self._await_archive(last)

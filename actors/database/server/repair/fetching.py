@@ -145,6 +145,10 @@ class PartialCopy:
             self._draft.file.unlink()
         for file in fetched.values():
             file.is_left = True
+        damage = self._blocks.damage
+        for row in filter(None, map(self._table.get, list(damage.missing))):
+            if row.file in fetched:  # mapped, since a lost file may be larger than the memory
+                damage.mend(row.name, fetched[row.file].view(row.place))
         files = {**self._draft.base.files, **fetched}
         return Checkpoint(Manifest.of(top, self._table, files), files, self._draft.base.shared)
 
@@ -180,6 +184,4 @@ class PartialCopy:
     def _add(self, name: bytes, data: bytes) -> None:
         if self._free_bytes() - len(data) < limits.DISK_FREE_BYTES_MIN // 2:
             raise GraphError("the disk has no room for a copy")
-        if name in self._blocks.damage.missing:
-            self._blocks.damage.mend(name, data)
         self._table.set(Row(*self._draft.file.add(name, data), as_leaf=1))

@@ -87,6 +87,8 @@ class Repairer:
         self._retry_at = 0.0
         self._suspended_at = self._hand_over_at = inf
         self._has_found_damage = False
+        self._logged: set[str] = set()  # all blocks of a lost file have the same reason
+        self._copies_bytes = 0
         self.beyond_repair = ""  # what is wrong with a file that all databases need
         self._databases.damage_error = lambda number: self._error(number in self._lost)
         self._damage.may_have_last_copy = lambda: (
@@ -100,7 +102,8 @@ class Repairer:
         """Fail the read of a damaged block, in any thread."""
         self._has_found_damage = True
         is_lost = name in self._damage.lost
-        if not is_lost:
+        if not is_lost and what not in self._logged:
+            self._logged.add(what)
             log.critical("a block is damaged", reason=what)
             self._thread.worker.submit(self._begin)
         raise self._error(is_lost)
@@ -180,7 +183,7 @@ class Repairer:
         if self._runner.is_busy:
             return
         if not (self._damage.missing or self._damaged()):
-            self._failures, self._tried_in = 0, None
+            self._failures, self._tried_in, self._logged = 0, None, set()
             self._lost, self._replayed, self._unsavable = set(), set(), set()
             return
         peers, replica = self._peers(), self._machine.replica
@@ -195,10 +198,13 @@ class Repairer:
     def _attempt(self, peers: list[int]) -> Job[None]:
         names = set(self._damage.missing)
         yield from self._runner.in_thread(partial(self._read_again, names))
+        self._copies_bytes = sum(map(len, list(self._damage.copies.values())))
         for peer in peers:
             with suppress(GraphError):
                 if wanted := list(self._damage.missing):
                     yield from self._fetching.blocks(peer, wanted, self._mend)
+        if count := len(names - self._damage.missing.keys()):
+            log.info("good copies of damaged blocks were found", blocks=count)
         yield from self._find_owners()
         self._suspend_unsavable()
         yield from self._replay(self._damaged() - self._owners)
@@ -234,10 +240,10 @@ class Repairer:
                     self._damage.forget(name)
 
     def _mend(self, name: bytes, data: bytes) -> None:
-        if sum(map(len, list(self._damage.copies.values()))) > COPIES_BYTES_MAX:
+        if self._copies_bytes > COPIES_BYTES_MAX:
             raise GraphError("too many blocks are damaged")
+        self._copies_bytes += len(data)
         self._damage.mend(name, data)
-        log.info("a damaged block was fetched from another server", block=name.hex())
 
     def _owners_key(self) -> object:
         """What changes when the newest checkpoint's damage does."""

@@ -18,9 +18,11 @@ from rayft.actors.database.databases.changes import (
 from rayft.actors.database.databases.directory import DirectoryChange
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
-from rayft.actors.database.server.repair import lending
+from rayft.actors.database.server.repair import lending, repairing
 from rayft.actors.database.server.repair.fetching import PartialCopy
 from rayft.actors.database.state_machine.log_commands import RestoredBranches
+from rayft.actors.database.storage import block_table
+from rayft.actors.database.storage.block_files import file_name
 from rayft.actors.database.storage.damage import raise_damage
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
@@ -113,6 +115,87 @@ def test_a_database_that_is_damaged_everywhere_heals_block_by_block() -> None:
     cluster.damage((a, "one", "top"), (b, "one", "texts"), (c, "one", "top"))
     cluster.await_repair()
     assert all(digests(server) == expected for server in cluster.all)
+
+
+def harm(server: Server, what: str) -> None:
+    """Damage what all databases of a server need, or a whole file."""
+    snapshots, disk = server.assembly.snapshots, server.disk
+    base, manifest = snapshots.blocks.base, f"snapshots/{snapshots.newest()}"
+    newest = f"snapshots/{file_name(max(base.files))}"
+    if what in ("head", "manifest"):
+        data = bytearray(disk.files[manifest])
+        data[30 if what == "head" else -30] ^= 1
+        disk.overwrite(manifest, bytes(data))
+    elif what == "table":
+        flip(server, base.manifest.settled, Random(1))
+    elif what == "catalog":
+        pages = (*base.catalog.graph_pages.values(), *base.catalog.database_pages)
+        for name in (base.catalog.top, *(page.name for page in pages)):
+            flip(server, base.table.get(name).place, Random(1))
+    elif what == "short file":
+        disk.truncate(newest, 100)
+    else:
+        disk.remove(manifest if what == "no manifest" else newest)
+
+
+@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize("what", ["head", "manifest", "no manifest", "table", "catalog"])
+def test_what_all_databases_need_is_stored_twice(
+    what: str, size: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(block_table, "REPEATED_ROWS_MIN", 1)
+    cluster = Cluster(size)
+    for _ in range(2):
+        cluster.add("one")
+        expected = digests(cluster.leader())
+        for server in cluster.all:
+            server.die()
+            harm(server, what)
+        assert all(server.start().assembly.case is None for server in cluster.all)
+        cluster.leader()
+        cluster.await_repair()
+        assert all(digests(server) == expected for server in cluster.all)
+    for server in cluster.all:  # the first copies are good again
+        for path in [path for path in server.disk.files if path.endswith(".spare")]:
+            server.disk.remove(path)
+        assert server.start().assembly.case is None
+
+
+@pytest.mark.parametrize("copies_bytes_max", [0, 2**20])
+@pytest.mark.parametrize("what", ["short file", "no file"])
+def test_servers_that_have_each_lost_a_file_repair_each_other(
+    what: str, copies_bytes_max: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(repairing, "COPIES_BYTES_MAX", copies_bytes_max)
+    cluster = Cluster()
+    for server, name in zip(cluster.all, NAMES, strict=True):
+        cluster.checkpoint(server)
+        cluster.add(name)
+        cluster.checkpoint(server)
+    expected = digests(cluster.leader())
+    for server in cluster.all:
+        server.die()
+        harm(server, what)
+    assert all(server.start().assembly.case is None for server in cluster.all)
+    cluster.await_repair()
+    assert all(digests(server.start()) == expected for server in cluster.all)
+
+
+def test_a_lost_file_costs_a_server_alone_only_the_databases_in_it() -> None:
+    cluster = Cluster(1)
+    (server,) = cluster.all
+    cluster.add("one")
+    cluster.checkpoint(server)
+    server.die()
+    harm(server, "no file")
+    for _ in range(2):
+        cluster.await_loss(server.start())
+        assert "'one', and" in server.machine.health
+        cluster.add("two")
+        cluster.checkpoint(server)
+    cluster.change(DropDatabase("one"))
+    cluster.await_repair()
+    assert not any(file.loss for file in server.assembly.snapshots.blocks.base.files.values())
 
 
 def test_the_only_good_copy_may_come_back_late() -> None:

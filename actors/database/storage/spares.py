@@ -1,0 +1,127 @@
+"""Second copies of what all databases need at a start: the manifest, the catalog and the table.
+
+No other server has these bytes, and without them none of this server's blocks can be found. They
+are a small part of a checkpoint, so they are stored twice. A spare file holds a list of byte
+strings, each of which has its own checksum::
+
+    <name of the snapshot>.spare   the snapshot's file, the catalog's top and its pages of graphs
+    <name of a block>.spare        the settled rows, or a page of databases; these seldom change
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+
+from msgspec import DecodeError, msgpack
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.storage.checkpoint import Checkpoint
+from rayft.actors.database.storage.disk import Disk
+from rayft.actors.database.storage.snapshot_file import SNAPSHOT_MAGIC, FileReader, read_parts
+from rayft.graph.errors import CorruptionError
+from rayft.graph.storage.base.blocks import block_name
+
+__all__ = ["SUFFIX", "Spares", "verified"]
+
+SUFFIX = ".spare"
+
+
+class Spares:
+    """The spare files in a directory of snapshots. Thread-safe."""
+
+    def __init__(self, disk: Disk, directory: str) -> None:
+        self._disk = disk
+        self._directory = directory
+        self._lock = threading.Lock()
+        self._compared: set[str] = set()  # the blocks' files that this process has found right
+
+    def renew(self, newest: Callable[[], tuple[str, Checkpoint]], room_bytes: int) -> None:
+        """Write the spares of the newest checkpoint, as far as they fit, and remove all others."""
+        with self._lock:
+            name, checkpoint = newest()
+            wanted = self._contents(name, checkpoint) if checkpoint.manifest.top else {}
+            for old in set(self._names()) - wanted.keys():
+                self._disk.remove(self._path(old))
+            self._compared &= wanted.keys() - {name}
+            for new in sorted(wanted.keys() - self._compared):
+                with suppress(CorruptionError, FileNotFoundError):  # the old spare may be good
+                    parts = wanted[new]()
+                    room_bytes -= sum(map(len, parts))
+                    if parts != self._parts(new) and room_bytes >= 0:
+                        self._write(new, msgpack.encode(parts))
+                    if room_bytes >= 0:
+                        self._compared.add(new)
+
+    def _contents(self, name: str, checkpoint: Checkpoint) -> dict[str, Callable[[], list[bytes]]]:
+        catalog, table = checkpoint.catalog, checkpoint.table
+
+        def read(*names: bytes) -> list[bytes]:
+            return [checkpoint.read_at(row.place) for row in map(table.get, names) if row]
+
+        def changing() -> list[bytes]:
+            pages = (page.name for page in catalog.graph_pages.values())
+            return [self._snapshot_file(name), *read(catalog.top, *pages)]
+
+        found = {page.name.hex(): partial(read, page.name) for page in catalog.database_pages}
+        contents: dict[str, Callable[[], list[bytes]]] = {**found, name: changing}
+        if (settled := checkpoint.manifest.settled) is not None:
+            contents[settled[0].hex()] = lambda: [checkpoint.read_at(settled)]
+        return contents
+
+    def block(self, name: bytes) -> bytes | None:
+        """A good copy of a block, if a spare file has one."""
+        files = [name.hex(), *self._snapshot_names()]
+        parts = (part for file in files for part in self._parts(file))
+        return next((part for part in parts if block_name(part) == name), None)
+
+    def mend_snapshot(self, newest: str) -> None:
+        """Replace the newest snapshot's file by its spare, if it is damaged or gone."""
+        for name in self._snapshot_names():
+            with suppress(CorruptionError, OSError):
+                if name < newest or self._snapshot_file(name):
+                    continue
+            with suppress(CorruptionError):
+                data = verified(next(iter(self._parts(name)), b""))
+                self._disk.replace(f"{self._directory}/{name}", data)
+                log.critical("a damaged file was replaced by its spare", file=name)
+
+    def _snapshot_file(self, name: str) -> bytes:
+        return verified(self._disk.read(f"{self._directory}/{name}"))
+
+    def _names(self) -> list[str]:
+        names = self._disk.names(self._directory)
+        return [name.removesuffix(SUFFIX) for name in names if name.endswith(SUFFIX)]
+
+    def _snapshot_names(self) -> Iterator[str]:
+        return (name for name in self._names() if name.endswith(".snapshot"))
+
+    def _parts(self, name: str) -> list[bytes]:
+        try:
+            return msgpack.decode(self._disk.read(self._path(name)), type=list[bytes])
+        except (OSError, DecodeError):
+            return []
+
+    def _write(self, name: str, data: bytes) -> None:
+        if name in self._names():
+            self._disk.remove(self._path(name))
+        file = self._disk.append(self._path(name))
+        try:
+            file.write(data)
+            file.sync()
+        finally:
+            file.close()
+
+    def _path(self, name: str) -> str:
+        return f"{self._directory}/{name}{SUFFIX}"
+
+
+def verified(data: bytes) -> bytes:
+    """The bytes of a snapshot's file. Raises ``CorruptionError`` if they are damaged."""
+    reader = FileReader(*read_parts([data]), SNAPSHOT_MAGIC)
+    reader.head()
+    for _ in reader.stream():
+        pass
+    return data
