@@ -24,6 +24,7 @@ from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.state_machine.room_watch import RoomWatch
 from rayft.actors.database.storage.block_directory import BlockDirectory
+from rayft.actors.database.storage.spares import Spares
 from rayft.actors.tools.backup import choosing, pruning, remote, retention, verification
 from rayft.actors.tools.backup.access import SavedAccess
 from rayft.actors.tools.backup.leases import Lease
@@ -64,6 +65,16 @@ def damage_ends_the_server(patch: MonkeyPatch) -> None:
 @mutation(_DAMAGE)
 def only_equal_blocks_are_lent(patch: MonkeyPatch) -> None:
     patch.setattr(Lending, "checkpoint", lambda *_: None)
+
+
+@mutation("damage_one_database_everywhere")
+def parity_is_not_used(patch: MonkeyPatch) -> None:
+    patch.setattr(BlockDirectory, "correct", lambda *_: None)
+
+
+@mutation("damage_all_manifests")
+def manifest_has_no_spare(patch: MonkeyPatch) -> None:
+    patch.setattr(Spares, "renew", lambda *_: None)
 
 
 @mutation("lose_database_and_restore", servers=1)

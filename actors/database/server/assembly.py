@@ -322,8 +322,7 @@ class Assembly:
 
     def _on_rot(self, what: str) -> None:
         """Restart, because memory may hold what was read of a block after it went bad."""
-        if self._other_members():
-            self._around.fail(Restart(f"{what}, and was in use"))
+        self._around.fail(Restart(f"{what}, and was in use"))
 
     def _on_damage(self, what: str) -> NoReturn:
         """Act on damage that no copy of a block repairs: go to quarantine, if that can help.

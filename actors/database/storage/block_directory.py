@@ -62,9 +62,7 @@ class BlockDirectory:
         files = {}
         for number, length in manifest.lengths.items():
             file = self._open.get(number)
-            file = file or BlockFile(
-                self._disk, self._path(number), self._on_bad_block, length=length
-            )
+            file = file or BlockFile(self._disk, self._path(number), length, self._on_bad_block)
             if file.loss and not may_lack:
                 raise CorruptionError(f"its file {file.loss}")
             files[number] = self._open[number] = file
@@ -112,6 +110,16 @@ class BlockDirectory:
             return base.read_at(row.place)
         damage.missing[name] = what
         return damage.on_missing(name, what)
+
+    def correct(self, names: Iterable[bytes]) -> None:
+        """Mend the damaged blocks that the parity of their files restores. This takes long."""
+        base = self.base
+        rows = list(filter(None, map(base.table.get, names)))
+        for number in sorted({row.file for row in rows}):
+            for name, data in base.files[number].corrected(
+                r.place for r in rows if r.file == number
+            ):
+                self.damage.mend(name, data)
 
     def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
         """Take a block that is at hand as a good copy, if the stored one is damaged."""

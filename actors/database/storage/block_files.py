@@ -1,16 +1,18 @@
 """Files of blocks: written once, never changed, and mapped into memory.
 
 A *block* is a piece of a graph (``graph/storage/base/blocks.py``). Its name is a hash of its
-bytes, so the name is also its checksum, and equal blocks are stored once. A file holds nothing but
-blocks, each at a multiple of ``ALIGNMENT``. A table (``block_table.py``) says where they are.
+bytes, so the name is also its checksum, and equal blocks are stored once. A file holds blocks,
+each at a multiple of ``ALIGNMENT``, and then their parity (``parity.py``), which earlier releases
+did not write. A table (``block_table.py``) says where the blocks are.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeAlias
 
 from rayft.actors.database.storage.disk import AppendFile, Disk, MappedFile
+from rayft.actors.database.storage.parity import Parity, corrected, read_leniently, syndrome_of
 from rayft.graph.storage.base.blocks import block_name
 
 __all__ = [
@@ -68,18 +70,19 @@ class _Missing:
 class BlockFile:
     """An open file of blocks. It stays readable after its removal, while anything refers to it.
 
-    ``is_verified`` says that this process has just written the file. A file that is shorter than
-    ``length``, or missing, has a ``loss``, and the blocks that it lacks are damaged. Thread-safe.
+    Its blocks end at ``length``. A file that is shorter, or missing, has a ``loss``, and the blocks
+    that it lacks are damaged. ``is_verified`` says that this process has just written the file.
+    Thread-safe.
     """
 
     def __init__(
         self,
         disk: Disk,
         path: str,
+        length: int,
         on_bad_block: OnBadBlock,
         *,
         is_verified: bool = False,
-        length: int = 0,
     ) -> None:
         self._path = path
         try:
@@ -92,7 +95,7 @@ class BlockFile:
         self._verified: set[int] = set()  # offsets
         self._viewed: set[int] = set()  # likewise
         self.present_bytes = len(self._file.view)
-        self.size = max(self.present_bytes, length)
+        self.size = length
         self.is_left = False  # its blocks are moving to newer files
 
     def view(self, place: Place) -> memoryview:
@@ -119,6 +122,18 @@ class BlockFile:
         self._verified.discard(offset)
         found = self.loss if offset + place[3] > self.present_bytes else found
         return self._on_bad_block(place, found, offset in self._viewed)
+
+    def corrected(self, places: Iterable[Place]) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the names and good bytes of those damaged blocks that the parity restores.
+
+        This reads the whole file.
+        """
+        if self.present_bytes > self.size:
+            syndrome = syndrome_of(self._file.read, self.size)
+            for name, _, offset, size in places:
+                data = read_leniently(self._file.read, offset, size)
+                if (found := corrected(name, offset, data, syndrome)) is not None:
+                    yield name, found
 
     def is_sound(self, place: Place) -> bool:
         """Whether a block has been found good, or is now. Damage is not reported."""
@@ -175,6 +190,7 @@ class BlockWriter:
         self._file: AppendFile | None = None
         self._synced = 0
         self._unwritten = bytearray()
+        self._parity = Parity()
         self._read_back = 0, b""  # the offset and the bytes of the last portion
 
     def add(self, name: bytes, data: bytes) -> Place:
@@ -192,7 +208,8 @@ class BlockWriter:
 
     def _write(self) -> None:
         if self._file is not None and self._unwritten:
-            self._file.write(bytes(self._unwritten))
+            self._file.write(data := bytes(self._unwritten))
+            self._parity.add(data)
             self._unwritten.clear()
 
     def view(self, place: Place) -> memoryview:
@@ -216,10 +233,13 @@ class BlockWriter:
         if self._file is None:
             return {}
         self._write()
+        self._file.write(self._parity.encode())
         self._file.sync()
         self.close()
         return {
-            self.number: BlockFile(self._disk, self._path, self._on_bad_block, is_verified=True)
+            self.number: BlockFile(
+                self._disk, self._path, self.size, self._on_bad_block, is_verified=True
+            )
         }
 
     def close(self) -> None:

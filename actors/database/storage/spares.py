@@ -4,8 +4,8 @@ No other server has these bytes, and without them none of this server's blocks c
 are a small part of a checkpoint, so they are stored twice. A spare file holds a list of byte
 strings, each of which has its own checksum::
 
-    <name of the snapshot>.spare   the snapshot's file, the catalog's top and its pages of graphs
-    <name of a block>.spare        the settled rows, or a page of databases; these seldom change
+    <name of the snapshot>.spare   the snapshot's file, the catalog's top and its first page of graphs
+    <name of a block>.spare        the settled rows, or another page; these outlive most checkpoints
 """
 
 from __future__ import annotations
@@ -61,12 +61,12 @@ class Spares:
         def read(*names: bytes) -> list[bytes]:
             return [checkpoint.read_at(row.place) for row in map(table.get, names) if row]
 
-        def changing() -> list[bytes]:
-            pages = (page.name for page in catalog.graph_pages.values())
-            return [self._snapshot_file(name), *read(catalog.top, *pages)]
-
-        found = {page.name.hex(): partial(read, page.name) for page in catalog.database_pages}
-        contents: dict[str, Callable[[], list[bytes]]] = {**found, name: changing}
+        pages = [page.name for _, page in sorted(catalog.graph_pages.items())]
+        others = (*pages[1:], *(page.name for page in catalog.database_pages))
+        contents: dict[str, Callable[[], list[bytes]]] = {
+            name: lambda: [self._snapshot_file(name), *read(catalog.top, *pages[:1])],
+            **{page.hex(): partial(read, page) for page in others},
+        }
         if (settled := checkpoint.manifest.settled) is not None:
             contents[settled[0].hex()] = lambda: [checkpoint.read_at(settled)]
         return contents

@@ -8,13 +8,16 @@ import pytest
 from neo4j.exceptions import DatabaseError, TransientError
 
 from rayft.actors.cli.backup_commands import backup, restore
+from rayft.actors.database.storage.block_files import file_name
 from tests.life.disks import damaged_places, flip, places_of, scrub
 from tests.life.life import Life, require, step
 from tests.life.steps.data import create_in
 from tests.life.steps.servers import start_all
 
 
-def _restart_with_flips(life: Life, victims: dict[int, str], *, in_top: bool = False) -> None:
+def _restart_with_flips(
+    life: Life, victims: dict[int, str], *, in_top: bool = False, keeps_parity: bool = False
+) -> None:
     """Stop all servers, flip a bit in the database that ``victims`` names for each, and start."""
     site = life.site
     site.settle()
@@ -24,7 +27,7 @@ def _restart_with_flips(life: Life, victims: dict[int, str], *, in_top: bool = F
         if places := places_of(server, victims[server.id], whole=not in_top):
             place = places[0] if in_top else places[int(life.rng.random() * len(places))]
             life.story.append(f"    server {server.id}: {victims[server.id]} {place[1:]}")
-            flip(server, place, life.rng)
+            flip(server, place, life.rng, keeps_parity=keeps_parity)
     start_all(life)
 
 
@@ -54,6 +57,38 @@ def damage_all_servers(life: Life) -> None:
     for server, name in victims.items():
         with suppress(TransientError):
             assert site.graph(name, server=server) == life.model.databases[name].graph
+    _await_repair(life)
+
+
+@step(1.5)
+def damage_one_database_everywhere(life: Life) -> None:
+    """Each server has a flipped bit in the same database, perhaps in a block that it alone has."""
+    site, name = life.site, life.choose(life.model.databases)
+    require(len(site.running) == len(site.servers))
+    for server in site.running:
+        create_in(life, name)
+        site.checkpoint(server)
+    _restart_with_flips(life, dict.fromkeys(site.running, name), keeps_parity=True)
+    _await_repair(life)
+
+
+@step(1)
+def damage_all_manifests(life: Life) -> None:
+    """Each server loses its manifest. One of three loses a file of blocks, too."""
+    site = life.site
+    require(len(site.running) == len(site.servers))
+    create_in(life, "neo4j")
+    site.checkpoint(*site.running)
+    for server in site.servers:
+        site.kill(server.id)
+        server.disk.truncate(
+            f"snapshots/{server.assembly.snapshots.newest()}", life.rng.randrange(99)
+        )
+    if len(site.servers) > 1:
+        server = life.choose(site.servers)
+        files = sorted(server.assembly.snapshots.blocks.base.files)
+        server.disk.remove(f"snapshots/{file_name(files[int(life.rng.random() * len(files))])}")
+    start_all(life)
     _await_repair(life)
 
 

@@ -1,4 +1,4 @@
-"""Repairs a server's damaged blocks while it serves. ``DESIGN.md`` explains the three ways."""
+"""Repairs a server's damaged blocks while it serves. ``DESIGN.md`` explains the four ways."""
 
 from __future__ import annotations
 
@@ -88,6 +88,7 @@ class Repairer:
         self._suspended_at = self._hand_over_at = inf
         self._has_found_damage = False
         self._logged: set[str] = set()  # all blocks of a lost file have the same reason
+        self._uncorrected: set[bytes] = set()  # the blocks whose parity has been tried
         self._copies_bytes = 0
         self.beyond_repair = ""  # what is wrong with a file that all databases need
         self._databases.damage_error = lambda number: self._error(number in self._lost)
@@ -110,9 +111,9 @@ class Repairer:
 
     def _error(self, is_lost: bool) -> DamageError:
         text = f"This database is damaged on server {self._machine.host.server_id}"
-        if is_lost or not self._members():
+        if is_lost:
             return DamageError(f"{text}, and no running server has a good copy. {_REMEDY}.")
-        return UnderRepair(f"{text}, which is fetching a good copy. Nothing was done; try again.")
+        return UnderRepair(f"{text}, which is repairing it. Nothing was done; try again.")
 
     def on_unsavable(self, graph: int) -> None:
         """Note that a checkpoint has failed, because a graph needs a damaged block."""
@@ -183,7 +184,8 @@ class Repairer:
         if self._runner.is_busy:
             return
         if not (self._damage.missing or self._damaged()):
-            self._failures, self._tried_in, self._logged = 0, None, set()
+            self._failures, self._tried_in = 0, None
+            self._logged, self._uncorrected = set(), set()
             self._lost, self._replayed, self._unsavable = set(), set(), set()
             return
         peers, replica = self._peers(), self._machine.replica
@@ -203,7 +205,10 @@ class Repairer:
             with suppress(GraphError):
                 if wanted := list(self._damage.missing):
                     yield from self._fetching.blocks(peer, wanted, self._mend)
-        if count := len(names - self._damage.missing.keys()):
+        if untried := set(self._damage.missing) - self._uncorrected:
+            self._uncorrected |= untried
+            yield from self._runner.in_thread(partial(self._snapshots.blocks.correct, untried))
+        if count := len(names - set(self._damage.missing)):
             log.info("good copies of damaged blocks were found", blocks=count)
         yield from self._find_owners()
         self._suspend_unsavable()

@@ -117,6 +117,26 @@ def test_a_database_that_is_damaged_everywhere_heals_block_by_block() -> None:
     assert all(digests(server) == expected for server in cluster.all)
 
 
+@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize("part", ["top", "texts"])
+def test_a_block_that_no_other_server_has_is_restored_by_parity(part: str, size: int) -> None:
+    cluster = Cluster(size)
+    for server in cluster.all:
+        cluster.add("one")
+        cluster.checkpoint(server)
+    cluster.add("one")  # a logged write that needs the block
+    expected = digests(cluster.leader())
+    for server in cluster.all:
+        server.die()
+        places, read = places_of(server, "one"), server.assembly.snapshots.blocks.base.read_at
+        place = [p for p in places if part == "top" or b"needle" in read(p)][-(part != "top")]
+        flip(server, place, Random(1), keeps_parity=True)
+    for server in cluster.all:
+        scrub(server.start())
+    cluster.await_repair()
+    assert all(digests(server) == expected for server in cluster.all)
+
+
 def harm(server: Server, what: str) -> None:
     """Damage what all databases of a server need, or a whole file."""
     snapshots, disk = server.assembly.snapshots, server.disk
@@ -321,8 +341,9 @@ def test_a_server_that_is_behind_does_not_give_up_the_last_good_copy(is_suspende
     assert digests(behind)["one"] == expected
 
 
-def test_a_block_that_rots_while_it_is_in_use_restarts_the_server() -> None:
-    cluster = Cluster()
+@pytest.mark.parametrize("size", [1, 3])
+def test_a_block_that_rots_while_it_is_in_use_restarts_the_server(size: int) -> None:
+    cluster = Cluster(size)
     server = cluster.all[0]
     top = places_of(server, "one")[0]
     server.assembly.snapshots.blocks.base.files[top[1]]._file.read = lambda _, size: bytes(size)

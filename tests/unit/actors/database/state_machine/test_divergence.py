@@ -317,7 +317,7 @@ def test_what_diverges_again_and_again_stays_down(monkeypatch: pytest.MonkeyPatc
         victim.start()
 
 
-# --- A damaged snapshot ---------------------------------------------------------------------------
+# --- A damaged snapshot without a spare -----------------------------------------------------------
 
 
 def with_snapshots(size: int = 3) -> tuple[LittleCluster, Server, str]:
@@ -328,6 +328,8 @@ def with_snapshots(size: int = 3) -> tuple[LittleCluster, Server, str]:
     leader = cluster.leader()
     victim = next((s for s in cluster.servers.values() if s is not leader), leader)
     victim.die()
+    for path in [path for path in victim.disk.files if path.endswith(".spare")]:
+        victim.disk.remove(path)
     return cluster, victim, f"snapshots/{victim.assembly.snapshots.newest()}"
 
 

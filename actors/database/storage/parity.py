@@ -1,0 +1,83 @@
+"""The parity at the end of a block file, by which a server repairs a damaged spot by itself.
+
+Servers store a graph in different blocks, so a block may exist only once in a cluster. The parity
+is the XOR of all stripes of the file's blocks. XORed with the stripes as they are now, it leaves
+the *syndrome*: the bits that have changed, but not the stripe that they are in. That is found by
+trying, since a block's name is its checksum.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+import numpy as np
+
+from rayft.graph.storage.base.blocks import block_name
+
+__all__ = ["STRIPE_BYTES", "Parity", "corrected", "read_leniently", "syndrome_of"]
+
+# Disks and file systems lose whole pages. So many in a row can be repaired.
+_PAGE_BYTES = 4096
+STRIPE_BYTES = 4 * _PAGE_BYTES
+# The work of trying grows with the square of a block's size.
+_BLOCK_BYTES_MAX = 8 * 2**20
+_READ_BYTES = 64 * STRIPE_BYTES
+
+_Read = Callable[[int, int], bytes]  # of an offset and a size; it may raise ``OSError``
+
+
+class Parity:
+    """The XOR of the stripes of some bytes, which come in order."""
+
+    def __init__(self) -> None:
+        self._stripe = np.zeros(STRIPE_BYTES, np.uint8)
+        self._size = 0
+
+    def add(self, data: bytes) -> None:
+        start = self._size % STRIPE_BYTES
+        whole = bytes(start) + data + bytes(-(start + len(data)) % STRIPE_BYTES)
+        stripes = np.frombuffer(whole, np.uint8).reshape(-1, STRIPE_BYTES)
+        self._stripe ^= np.bitwise_xor.reduce(stripes)
+        self._size += len(data)
+
+    def encode(self) -> bytes:
+        return self._stripe[: self._size].tobytes()
+
+
+def read_leniently(read: _Read, offset: int, size: int) -> bytes:
+    """Read bytes, with zeros in place of the pages that cannot be read."""
+    with suppress(OSError):
+        return read(offset, size).ljust(size, b"\0")
+    middle = (offset + size // 2) // _PAGE_BYTES * _PAGE_BYTES
+    middle += _PAGE_BYTES if middle <= offset else 0
+    if middle >= offset + size:
+        return bytes(size)
+    first = read_leniently(read, offset, middle - offset)
+    return first + read_leniently(read, middle, offset + size - middle)
+
+
+def syndrome_of(read: _Read, length: int) -> bytes:
+    """Read a file whose blocks end at ``length``, and return the stripe of its changed bits."""
+    parity = Parity()
+    for offset in range(0, length, _READ_BYTES):
+        parity.add(read_leniently(read, offset, min(_READ_BYTES, length - offset)))
+    parity.add(bytes(-length % STRIPE_BYTES) + read_leniently(read, length, STRIPE_BYTES))
+    return parity.encode()
+
+
+def corrected(name: bytes, offset: int, data: bytes, syndrome: bytes) -> bytes | None:
+    """The block ``name``, whose bytes at ``offset`` are now ``data``; None if too much is wrong."""
+    if len(data) > _BLOCK_BYTES_MAX:
+        return None
+    changed, end = np.frombuffer(syndrome * 2, np.uint8), offset + len(data)
+    for page in range(offset - offset % _PAGE_BYTES, end, _PAGE_BYTES):
+        first, at = max(page, offset), max(page, offset) % STRIPE_BYTES
+        if not changed[at : at + page + _PAGE_BYTES - first].any():
+            continue
+        for width in (STRIPE_BYTES, _PAGE_BYTES):  # one page, if the file has other damage, too
+            block, size = np.frombuffer(data, np.uint8).copy(), min(page + width, end) - first
+            block[first - offset :][:size] ^= changed[at : at + size]
+            if block_name(found := block.tobytes()) == name:
+                return found
+    return None
