@@ -20,6 +20,7 @@ from random import Random
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.parity import STRIPE_BYTES
 
 __all__ = ["PowerCut", "SimulatedDisk", "Trap"]
 
@@ -182,7 +183,8 @@ class SimulatedDisk:
         file = self._files[path]
         if not file.synced:
             return -1
-        offset = self.random.randrange(file.synced)
+        parity = min(file.synced // 2, STRIPE_BYTES) if path.endswith(".blocks") else 0
+        offset = self.random.randrange(file.synced - parity)  # only a repair reads the parity
         file.data[offset] ^= 1 << self.random.randrange(8)
         self.count["flipped bits"] += 1
         return offset

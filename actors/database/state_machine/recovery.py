@@ -233,6 +233,7 @@ class Recovery:
             meta, roots = snapshots.read(name)
             if meta.log_format >= formats.REPAIR:
                 snapshots.blocks.damage.on_missing = raise_damage
+                snapshots.blocks.correct_all()
             replica.restore(meta, roots)
         for entry in restored.entries:
             replica.apply(entry)

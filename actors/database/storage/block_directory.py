@@ -116,10 +116,14 @@ class BlockDirectory:
         base = self.base
         rows = list(filter(None, map(base.table.get, names)))
         for number in sorted({row.file for row in rows}):
-            for name, data in base.files[number].corrected(
-                r.place for r in rows if r.file == number
-            ):
+            places = [row.place for row in rows if row.file == number]
+            for name, data in base.files[number].corrected(places):
                 self.damage.mend(name, data)
+
+    def correct_all(self) -> None:
+        """Verify all blocks, and mend those that the parity restores."""
+        places = [row[:4] for row in self.base.table.rows().tolist()]
+        self.correct(place[0] for place in places if not self.base.files[place[1]].is_sound(place))
 
     def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
         """Take a block that is at hand as a good copy, if the stored one is damaged."""

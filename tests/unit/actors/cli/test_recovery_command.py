@@ -241,10 +241,21 @@ def test_interrupted_anywhere_it_can_be_finished(
     assert fail_at > 10 and refused > 3
 
 
+def test_a_recovery_restores_a_damaged_spot_by_the_parity(tmp_path: Path) -> None:
+    ground = Ground(tmp_path, tenant=True, log_size_snapshot_threshold=10)
+    file = next(f for f in sorted(ground.path.glob("*/*.blocks")) if b"needle" in f.read_bytes())
+    file.write_bytes(file.read_bytes().replace(b"needle", b"noodle", 1))
+    recovered = Recovery(ground.path, SURVIVOR)
+    recovered.run("now")
+    recovered.close()
+    assert recovered.damaged == []
+
+
 def test_a_damaged_database_does_not_keep_the_others_from_being_recovered(tmp_path: Path) -> None:
     ground = Ground(tmp_path, tenant=True, log_size_snapshot_threshold=10)
     for file in ground.path.glob("snapshots/*.blocks"):
-        file.write_bytes(file.read_bytes().replace(b"needle", b"noodle"))
+        data = file.read_bytes()
+        file.write_bytes(data[: len(data) // 2].replace(b"needle", b"noodle"))  # without parity
     recovered = Recovery(ground.path, SURVIVOR)
     recovered.run("now")
     recovered.close()

@@ -184,9 +184,12 @@ def test_a_server_alone_fails_only_the_statements_that_need_a_damaged_block() ->
     server = cluster.leader()
     damage(server)
     server.start()
-    reply = cluster.write("MATCH (n:N) SET n.copy = n.text + '!'")
-    assert reply.status is Status.FAILED and b"Restore a backup" in reply.body
+    copy = "MATCH (n:N) SET n.copy = n.text + '!'"
+    reply = cluster.write(copy)
+    assert reply.status is Status.FAILED and b"is repairing it" in reply.body
     assert cluster.write("MATCH (n:N) SET n.seen = true").status is Status.DONE
+    cluster.pass_time(1.0)
+    assert cluster.write(copy).status is Status.DONE
 
 
 def test_idle_databases_are_closed_once_a_checkpoint_has_them(

@@ -83,7 +83,8 @@ def test_sweeps_and_checkpoints_do_no_work_for_idle_databases(
     monkeypatch.setattr(block_table, "REPEATED_ROWS_MIN", FEW)
     few, many = work_beside(FEW), work_beside(MANY)
     # One line or byte for each database would be too much. Each page of 128 may have some.
-    assert all(a > 0 and b - a < MANY - FEW for a, b in zip(few, many, strict=True)), (few, many)
+    for a, b, copies in zip(few, many, (1, 1, 3), strict=True):  # with the spare and the parity
+        assert a > 0 and b - a < copies * (MANY - FEW), (few, many)
 
 
 def test_a_closed_database_is_freed_without_the_garbage_collector(
