@@ -4,8 +4,8 @@ No other server has these bytes, and without them none of this server's blocks c
 are a small part of a checkpoint, so they are stored twice. A spare file holds a list of byte
 strings, each of which has its own checksum::
 
-    <name of the snapshot>.spare   the snapshot's file, the catalog's top and its first page of graphs
-    <name of a block>.spare        the settled rows, or another page; these outlive most checkpoints
+    <snapshot's name>.spare   the snapshot's file, the catalog's top, its first page of graphs
+    <block's name>.spare      the settled rows, or another page; they outlive most checkpoints
 """
 
 from __future__ import annotations
