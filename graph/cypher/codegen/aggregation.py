@@ -23,7 +23,7 @@ from rayft.graph.cypher.codegen.generator import (
     Value,
 )
 from rayft.graph.cypher.codegen.rows import grouping_key
-from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.functions.aggregates import (
     Aggregate,
@@ -112,7 +112,7 @@ def _results(g: Generator, plan: p.Aggregation, states: list[str], kinds: list[K
     return results
 
 
-def _of_values(run: Run, aggregate: Aggregate, values: list[Any]) -> Any:
+def _of_values(run: FunctionRun, aggregate: Aggregate, values: list[Any]) -> Any:
     # To compare a list or map takes as long as it is large, and many rows may share one.
     if not _NESTED.isdisjoint(map(type, values)):
         group_key(values, run.work)

@@ -14,7 +14,7 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator, Row, Value
-from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.compiler import compile_with_columns, walk
 from rayft.graph.cypher.operators.base import Execution, Operator
@@ -59,7 +59,7 @@ def embedded(g: Generator, plan: Any, enclosing: Enclosing) -> Iterator[Row]:
 
 
 def _operator_rows(
-    run: Run,
+    run: FunctionRun,
     rows: list[tuple[Any, ...]],
     operator: Operator,
     kinds: dict[str, Kind | None],

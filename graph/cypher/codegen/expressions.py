@@ -16,7 +16,7 @@ from typing import Any
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
-from rayft.graph.cypher.codegen.run import FallbackError, Run
+from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.effects import is_random, reads_structure
 from rayft.graph.cypher.expressions import collections
@@ -115,7 +115,7 @@ def _vectorized(g: Generator, expression: syntax.Expression, row: Row) -> Value:
 
 
 def _of_one_row(
-    run: Run, compiled: Compiled, kinds: dict[str, Kind | None], values: tuple[Any, ...]
+    run: FunctionRun, compiled: Compiled, kinds: dict[str, Kind | None], values: tuple[Any, ...]
 ) -> Any:
     return boxed(compiled.evaluate(chunk_of(kinds, [values]), run.context))[0]
 
@@ -461,13 +461,13 @@ def _numbers(g: Generator, expression: syntax.Expression, kind: Kind, row: Row) 
     return _once(g, compute) if _is_constant(expression) else compute()
 
 
-def _is_member(run: Run, value: Any, items: Any) -> bool | None:
+def _is_member(run: FunctionRun, value: Any, items: Any) -> bool | None:
     if type(items) is list:
         run.spend(len(items) >> 2)
     return collections.is_member(value, items)
 
 
-def _members(run: Run, items: Any) -> collections.Members | None:
+def _members(run: FunctionRun, items: Any) -> collections.Members | None:
     if items is None:
         return None
     run.spend(len(as_list(items)) >> 4)

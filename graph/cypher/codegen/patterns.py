@@ -14,7 +14,7 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.embedded import embedded
 from rayft.graph.cypher.codegen.expressions import condition, evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
-from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.shortest import shortest_path
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.expand import DIRECTIONS
@@ -325,7 +325,7 @@ def _entry(graph: GraphReads, relationship: int) -> tuple[str, int, int]:
     return entry
 
 
-def _path(run: Run, nodes: list[int | None], steps: list[Any]) -> PathRef | None:
+def _path(run: FunctionRun, nodes: list[int | None], steps: list[Any]) -> PathRef | None:
     listed = [reference.id for step in steps if type(step) is list for reference in step]
     run.spend(2 + len(listed))
     ends = {each: _entry(run.graph, each)[1:] for each in listed}

@@ -17,7 +17,7 @@ from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Value
 from rayft.graph.cypher.codegen.policy import GIVEN_UP, break_even_steps
 from rayft.graph.cypher.codegen.program import new_generator
-from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.effects import has_state
@@ -63,7 +63,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
     overlay = Overlay(writer.root, writer.allocator, execution.budget.nested_properties)
     with execution.budget.nested() as limits:
         steps_max = program.row_steps_max * rows.length
-        run = Run(overlay, limits, steps_max, context.without_cache)
+        run = FunctionRun(overlay, limits, steps_max, context.without_cache)
         try:
             origins, values = program.function(run, overlay, parameters)
         except GIVEN_UP:

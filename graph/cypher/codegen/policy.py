@@ -16,7 +16,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.program import Program, generate
-from rayft.graph.cypher.codegen.run import FallbackError, Run
+from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError
 from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.functions.definition import Functions
@@ -135,7 +135,7 @@ class Generated:
         """
         assert self._program is not None
         steps_max = policy.overrun * self._break_even
-        run = Run(graph, limits, steps_max, new_context)
+        run = FunctionRun(graph, limits, steps_max, new_context)
         try:
             run.check_limits()
             columns = self._program.function(run, graph, parameters)

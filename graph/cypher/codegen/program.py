@@ -93,7 +93,7 @@ _KNOWN_FIELDS: dict[type, str] = {
 
 @dataclass(frozen=True, slots=True)
 class Program:
-    """A generated function. It takes a ``Run``, its graph and the parameters, and gives columns."""
+    """A generated function, from a ``FunctionRun``, a graph and parameters to columns."""
 
     function: Callable[..., list[list[Any]]]
     text: str

@@ -24,7 +24,7 @@ from rayft.graph.values import Path
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work
 from rayft.graph.values.temporal.wide_dates import WideDate, refuse_wide
 
-__all__ = ["FIRST_STEPS", "FallbackError", "Run", "fall_back"]
+__all__ = ["FIRST_STEPS", "FallbackError", "FunctionRun", "fall_back"]
 
 # Steps between two looks at the deadline. They double, since a single step may take long.
 FIRST_STEPS = 16
@@ -59,7 +59,7 @@ class _CountingBudget(Budget):
 
     __slots__ = ("_run",)
 
-    def __init__(self, limits: QueryLimits, run: Run) -> None:
+    def __init__(self, limits: QueryLimits, run: FunctionRun) -> None:
         super().__init__(limits)
         self._run = run
 
@@ -71,7 +71,7 @@ class _CountingBudget(Budget):
         super()._count(size_bytes)
 
 
-class Run:
+class FunctionRun:
     """The state of one run of a generated function, apart from its local variables."""
 
     __slots__ = (

@@ -9,7 +9,7 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.expressions import evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Enclosing, Generator, Row, Value
-from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.operators.rows import stored_count
 from rayft.graph.cypher.operators.scans import denoted_id
@@ -70,7 +70,7 @@ def _index_in(g: Generator, plan: p.IndexIn, enclosing: Enclosing) -> Iterator[R
             yield found
 
 
-def _sought(run: Run, seek: Any, values: Any) -> list[int]:
+def _sought(run: FunctionRun, seek: Any, values: Any) -> list[int]:
     found: set[int] = set()
     run.expect(range(_SEEK_STEPS * len(as_list(values))))
     for value in as_list(values):
@@ -101,7 +101,7 @@ def _id_seek(g: Generator, plan: p.IdSeek, enclosing: Enclosing) -> Iterator[Row
             yield found
 
 
-def _existing(run: Run, values: list[Any], of_nodes: bool) -> list[int]:
+def _existing(run: FunctionRun, values: list[Any], of_nodes: bool) -> list[int]:
     run.expect(values)
     graph = run.graph
     read = node_number if of_nodes else relationship_number

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from itertools import filterfalse
 
-from rayft.graph.cypher.codegen.run import Run
+from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.storage.adjacency import Incident
 from rayft.graph.storage.reading.single import Expander
 from rayft.graph.values.references import PathRef
@@ -22,7 +22,11 @@ Level = list[tuple[int, Incident]]
 
 
 def shortest_path(
-    run: Run, expanders: tuple[Expander, Expander], source: int, target: int, maximum: int | None
+    run: FunctionRun,
+    expanders: tuple[Expander, Expander],
+    source: int,
+    target: int,
+    maximum: int | None,
 ) -> PathRef | None:
     """Find a shortest path, or None. ``expanders`` go forwards and backwards.
 

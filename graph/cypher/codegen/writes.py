@@ -15,7 +15,7 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.expressions import evaluate, evaluate_boxed, is_volatile
 from rayft.graph.cypher.codegen.generator import ENTITIES, Buffer, Enclosing, Generator, Row, Value
-from rayft.graph.cypher.codegen.run import FallbackError, Run
+from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.labels import given_names
 from rayft.graph.cypher.operators.create import one_type
@@ -62,7 +62,7 @@ def _new_properties(g: Generator, plan: p.Create | p.Merge, row: Row) -> dict[st
     return found
 
 
-def _properties(run: Run, value: Any) -> Mapping[str, Any]:
+def _properties(run: FunctionRun, value: Any) -> Mapping[str, Any]:
     found = map_of(value, run.graph)
     if found is None:
         raise FallbackError
@@ -241,7 +241,7 @@ def _delete(g: Generator, plan: p.Delete, enclosing: Enclosing) -> Iterator[Row]
         yield row
 
 
-def _delete_all(run: Run, values: list[Any], detach: bool) -> None:
+def _delete_all(run: FunctionRun, values: list[Any], detach: bool) -> None:
     graph = run.graph
     nodes: set[int] = set()
     relationships: set[int] = set()
