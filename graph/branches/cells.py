@@ -13,8 +13,8 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CellChunk, Chunked
 from rayft.graph.storage.cells.columns import STRING, Column, Heap

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.entity_changes import NodeDeleted, NodeValue
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteNodes, SetNodeProperty, WriteSet

@@ -30,8 +30,8 @@ from typing import Any, Protocol
 
 import numpy as np
 
-from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.base.derived import derived
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.base.value_codec import write_value
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_IDS, Arrays, CellChunk, Chunked

@@ -19,7 +19,7 @@ from typing import Any
 from msgspec import Struct
 
 from rayft.graph.storage.adjacency import Incident
-from rayft.graph.storage.base.catalog import Names
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.base.nested_values import values_at
 from rayft.graph.storage.entity_changes import is_same
 from rayft.graph.storage.index.entries import Index

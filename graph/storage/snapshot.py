@@ -46,8 +46,8 @@ import zstandard
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.limits import CATALOG_NAMES_MAX, ID_MAX, INDEXES_MAX, SNAPSHOT_SECTION_BYTES_MAX
-from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog, log_parts, with_part
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS, Chunked, Epoch

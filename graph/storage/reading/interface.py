@@ -14,8 +14,8 @@ from neo4j.spatial import Point
 
 from rayft.graph.privileges import Restrictions
 from rayft.graph.storage.adjacency import Edges, FlatLists
-from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.base.keys import Key
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.cells.value_codes import Coded
 from rayft.graph.storage.index.entries import Index

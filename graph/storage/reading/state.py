@@ -11,8 +11,8 @@ from collections.abc import MutableMapping
 from typing import Any, Self
 
 from rayft.graph.storage.adjacency import Topology
-from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.base.forked_dict import forked
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import Epoch

@@ -12,8 +12,8 @@ import json
 import numpy as np
 
 from rayft.graph.storage.base.blocks import Directory, Listing, Sink, put
-from rayft.graph.storage.base.catalog import Names
 from rayft.graph.storage.base.derived import derived
+from rayft.graph.storage.base.names import Names
 from rayft.graph.storage.schema import ConstraintInfo, IndexInfo, Schema
 from rayft.graph.storage.snapshot import describe, described
 from rayft.graph.storage.store import Root

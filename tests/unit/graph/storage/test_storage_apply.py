@@ -9,7 +9,7 @@ import pytest
 
 from rayft.graph.errors import ConflictError, ConstraintError, GraphError, LimitError, SchemaError
 from rayft.graph.limits import ID_MAX
-from rayft.graph.storage.base import catalog
+from rayft.graph.storage.base import names
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import IdAllocator, Root
@@ -310,7 +310,7 @@ def test_schema_and_data_do_not_mix() -> None:
 
 
 def test_names_are_limited(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(catalog, "CATALOG_NAMES_MAX", 3)
+    monkeypatch.setattr(names, "CATALOG_NAMES_MAX", 3)
     root = people()
     write_set = WriteSet()
     write_set.add_label([0], "A")

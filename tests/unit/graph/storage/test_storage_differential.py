@@ -27,7 +27,7 @@ from storage_model import Model, assert_same
 from rayft.graph.errors import ConflictError, ConstraintError
 from rayft.graph.storage import schema
 from rayft.graph.storage.adjacency import groups, lists
-from rayft.graph.storage.base import catalog, forked_dict
+from rayft.graph.storage.base import forked_dict, names
 from rayft.graph.storage.cells import chunked
 from rayft.graph.storage.digest import digest, quick_digest
 from rayft.graph.storage.index import entries as index_entries
@@ -89,7 +89,7 @@ class StorageMachine(RuleBasedStateMachine):
         self.patch = pytest.MonkeyPatch()
         self.patch.setattr(schema, "_FEW_RULES", 1)
         self.patch.setattr(forked_dict, "COPIED_MAX", 2)
-        self.patch.setattr(catalog, "COPIED_MAX", 2)
+        self.patch.setattr(names, "COPIED_MAX", 2)
         self.patch.setattr(groups, "_TAIL_MAX", 4)
         self.patch.setattr(groups, "_LATEST_MAX", 2)
         self.patch.setattr(lists, "_BULK_ENTRIES", 4)
