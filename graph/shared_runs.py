@@ -20,7 +20,7 @@ import numpy as np
 
 from rayft.graph.cypher.analysis.remarks import notifications_of
 from rayft.graph.cypher.operators.base import Execution
-from rayft.graph.cypher.operators.statement_writer import SharedWrites, StatementWriter
+from rayft.graph.cypher.operators.writes.statement_writer import SharedWrites, StatementWriter
 from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.runtime.budget import QueryLimits, chunk_bytes

@@ -25,7 +25,7 @@ from rayft.graph.cypher.explain import describe
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, by_bytes
 from rayft.graph.cypher.operators.parts import divisible_scan
 from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
-from rayft.graph.cypher.operators.statement_writer import StatementWriter
+from rayft.graph.cypher.operators.writes.statement_writer import StatementWriter
 from rayft.graph.cypher.plan_text import plan_text
 from rayft.graph.cypher.prepared import Executable, Prepared
 from rayft.graph.cypher.procedures.schema_commands import evaluated_options, schema_write_set

@@ -18,7 +18,7 @@ from rayft.graph.algorithms.node_values import ValuesBuilder
 from rayft.graph.cypher.apoc.support.statements import run_statement
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState
 from rayft.graph.cypher.operators.base import Execution
-from rayft.graph.cypher.operators.statement_writer import map_of
+from rayft.graph.cypher.operators.writes.statement_writer import map_of
 from rayft.graph.gds.catalog_access import UserCatalog
 from rayft.graph.gds.configuration import (
     COMMON,

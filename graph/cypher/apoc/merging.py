@@ -15,7 +15,7 @@ from msgspec.structs import asdict
 
 from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.apoc.texts import camel_case
-from rayft.graph.cypher.operators.merge import index_for, row_keys
+from rayft.graph.cypher.operators.writes.merge import index_for, row_keys
 from rayft.graph.cypher.procedures.procedures import Call
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of

@@ -18,8 +18,8 @@ from rayft.graph.cypher.codegen.generator import ENTITIES, Buffer, Enclosing, Ge
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.labels import given_names
-from rayft.graph.cypher.operators.create import one_type
-from rayft.graph.cypher.operators.statement_writer import map_of
+from rayft.graph.cypher.operators.writes.create import one_type
+from rayft.graph.cypher.operators.writes.statement_writer import map_of
 from rayft.graph.cypher.syntax import Expression
 from rayft.graph.storage.base.nested_values import has_null_inside
 from rayft.graph.storage.overlay import Overlay

@@ -7,7 +7,7 @@ from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.operators import apply, subquery
 from rayft.graph.cypher.operators.base import Operator
-from rayft.graph.cypher.operators.row_by_row import RowByRow
+from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]

@@ -4,16 +4,12 @@ from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
-from rayft.graph.cypher.operators import (
-    create,
-    merge,
-    update,
-)
 from rayft.graph.cypher.operators.base import Operator
-from rayft.graph.cypher.operators.delete import DeleteOperator
-from rayft.graph.cypher.operators.merge_named import MergeNamedOperator
-from rayft.graph.cypher.operators.row_by_row import RowByRow
-from rayft.graph.cypher.operators.statement_writer import PropertySource
+from rayft.graph.cypher.operators.writes import create, merge, update
+from rayft.graph.cypher.operators.writes.delete import DeleteOperator
+from rayft.graph.cypher.operators.writes.merge_named import MergeNamedOperator
+from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
+from rayft.graph.cypher.operators.writes.statement_writer import PropertySource
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import (
     Expression,

@@ -25,7 +25,7 @@ from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
-    from rayft.graph.cypher.operators.statement_writer import StatementWriter
+    from rayft.graph.cypher.operators.writes.statement_writer import StatementWriter
 
 __all__ = [
     "FEW_ROWS",

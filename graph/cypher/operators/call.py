@@ -8,9 +8,9 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, pick
-from rayft.graph.cypher.operators.procedure_writes import Changes
 from rayft.graph.cypher.operators.scans import cross
-from rayft.graph.cypher.operators.statement_writer import consume
+from rayft.graph.cypher.operators.writes.procedure_writes import Changes
+from rayft.graph.cypher.operators.writes.statement_writer import consume
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled

@@ -11,7 +11,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick, slices
 from rayft.graph.cypher.operators.scans import cross
-from rayft.graph.cypher.operators.statement_writer import consume
+from rayft.graph.cypher.operators.writes.statement_writer import consume
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.values.references import boxed

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from rayft.graph.cypher.operators.base import Execution, Operator
-from rayft.graph.cypher.operators.statement_writer import consume
+from rayft.graph.cypher.operators.writes.statement_writer import consume
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.values.vector import Chunk
 

@@ -22,9 +22,9 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
-from rayft.graph.cypher.operators.row_by_row import RowByRow
 from rayft.graph.cypher.operators.scans import cross
-from rayft.graph.cypher.operators.statement_writer import consume
+from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
+from rayft.graph.cypher.operators.writes.statement_writer import consume
 from rayft.graph.cypher.runtime.budget import chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.values.references import boxed

@@ -70,7 +70,7 @@ class Call:
     # The run that the call belongs to, for procedures that evaluate functions or statements.
     execution: Any = None
     # Of a procedure that writes: what it changes the graph with, and reads it through
-    # (``operators/procedure_writes.py``).
+    # (``operators/writes/procedure_writes.py``).
     changes: Any = None
 
 

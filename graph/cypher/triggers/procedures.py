@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from rayft.graph.cypher.apoc.support.definition import Namespace
 from rayft.graph.cypher.literals import cypher_name, literal
-from rayft.graph.cypher.operators.statement_writer import writer_of
+from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.parser.triggers import CREATE_TRIGGER, DROP_TRIGGER, LIST_TRIGGERS
 from rayft.graph.cypher.procedures.procedures import Call, Procedure
 from rayft.graph.cypher.triggers.statements import body_of, check_definition

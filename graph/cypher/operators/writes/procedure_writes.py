@@ -14,7 +14,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution
 from rayft.graph.cypher.operators.expand import expand_pieces
-from rayft.graph.cypher.operators.statement_writer import writer_of
+from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.storage.base.distinct import distinct

@@ -29,11 +29,11 @@ from rayft.graph.cypher.operators.base import (
     pick,
     slices,
 )
-from rayft.graph.cypher.operators.create import Blueprint, one_type
 from rayft.graph.cypher.operators.expand import relationships_between
-from rayft.graph.cypher.operators.row_by_row import RowByRow
-from rayft.graph.cypher.operators.statement_writer import PropertySource, consume, writer_of
-from rayft.graph.cypher.operators.update import UpdateItems
+from rayft.graph.cypher.operators.writes.create import Blueprint, one_type
+from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
+from rayft.graph.cypher.operators.writes.statement_writer import PropertySource, consume, writer_of
+from rayft.graph.cypher.operators.writes.update import UpdateItems
 from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.restricted.estimates import counts_of

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids
-from rayft.graph.cypher.operators.statement_writer import (
+from rayft.graph.cypher.operators.writes.statement_writer import (
     PropertySource,
     consume,
     fresh_ids,

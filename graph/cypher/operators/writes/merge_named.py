@@ -16,7 +16,12 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.labels import given_names, rows_by_names
 from rayft.graph.cypher.operators.base import Execution, Operator, arange, concat_chunks
-from rayft.graph.cypher.operators.merge import MergeNodeOperator, MergeOperator, finish, gathered
+from rayft.graph.cypher.operators.writes.merge import (
+    MergeNodeOperator,
+    MergeOperator,
+    finish,
+    gathered,
+)
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 

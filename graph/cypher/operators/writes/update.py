@@ -24,7 +24,7 @@ from rayft.graph.cypher.operators.base import (
     concat_vectors,
     slices,
 )
-from rayft.graph.cypher.operators.statement_writer import (
+from rayft.graph.cypher.operators.writes.statement_writer import (
     SharedWrites,
     columns_by_key,
     consume,

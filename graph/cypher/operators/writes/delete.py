@@ -8,7 +8,7 @@ import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator
 from rayft.graph.cypher.operators.expand import expand_pieces
-from rayft.graph.cypher.operators.statement_writer import consume, writer_of
+from rayft.graph.cypher.operators.writes.statement_writer import consume, writer_of
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError
