@@ -166,7 +166,7 @@ for _name, _measure in {"cosine": _cosine, "euclidean": _euclidean}.items():
 
 @FAMILY.add("@vector32", 1, nulls=True)
 def vector32(value: Any) -> list[float]:
-    """The numbers of a vector, rounded to 32 bits each: ``parser/vector_writes.py``."""
+    """The numbers of a vector, rounded to 32 bits each: ``parser/clauses/vector_writes.py``."""
     numbers = numbers_of(value)
     if numbers is not None:
         with np.errstate(over="ignore"):

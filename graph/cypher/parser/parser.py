@@ -15,8 +15,9 @@ aggregates, what CREATE allows in a pattern) is left to ``analysis``.
 The parser is one object in four layers, because patterns, expressions and clauses stand inside
 one another: ``Cursor`` (``base.py``), ``PatternParser``, ``ExpressionParser`` and ``Parser``. What
 stands at the top of a statement, or in one clause, is a function that gets the parser handed in:
-``schema.py``, ``show.py``, ``load.py``, ``merge.py``, ``hints.py``, ``types.py``,
-``directives.py``, and ``commands/`` for statements about servers, users and transactions.
+``schema.py``, ``show.py``, ``clauses/load.py``, ``clauses/merge.py``, ``clauses/hints.py``,
+``types.py``, ``clauses/directives.py``, and ``commands/`` for statements about servers, users and
+transactions.
 """
 
 from __future__ import annotations
@@ -25,23 +26,27 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from rayft.graph.cypher.parser.columns import column_names
+from rayft.graph.cypher.parser.clauses.columns import column_names
+from rayft.graph.cypher.parser.clauses.directives import (
+    in_batches,
+    read_directives,
+    read_memory_limit,
+)
+from rayft.graph.cypher.parser.clauses.grouping import GroupBy, grouped
+from rayft.graph.cypher.parser.clauses.hints import read_hints
+from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, read_load_csv, with_place
+from rayft.graph.cypher.parser.clauses.merge import read_merge, with_own_values
+from rayft.graph.cypher.parser.clauses.search import as_one_clause, read_search
+from rayft.graph.cypher.parser.clauses.sequences import as_clauses, before_next, chosen, part_of
+from rayft.graph.cypher.parser.clauses.vector_writes import read_vector_write
 from rayft.graph.cypher.parser.commands.grammar import read_command, without_secrets
-from rayft.graph.cypher.parser.directives import in_batches, read_directives, read_memory_limit
 from rayft.graph.cypher.parser.expressions import ExpressionParser
-from rayft.graph.cypher.parser.grouping import GroupBy, grouped
-from rayft.graph.cypher.parser.hints import read_hints
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, locate, syntax_error, tokenize
-from rayft.graph.cypher.parser.load import PLACE_FUNCTIONS, read_load_csv, with_place
-from rayft.graph.cypher.parser.merge import read_merge, with_own_values
 from rayft.graph.cypher.parser.options import read_options
 from rayft.graph.cypher.parser.schema import read_schema_command
-from rayft.graph.cypher.parser.search import as_one_clause, read_search
-from rayft.graph.cypher.parser.sequences import as_clauses, before_next, chosen, part_of
 from rayft.graph.cypher.parser.show import read_show_clause
 from rayft.graph.cypher.parser.triggers import read_trigger_command
 from rayft.graph.cypher.parser.ttl import read_ttl_command
-from rayft.graph.cypher.parser.vector_writes import read_vector_write
 from rayft.graph.cypher.syntax import (
     AddToMap,
     Binary,

@@ -7,8 +7,8 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.parser.search import SEARCH_NODES, SEARCH_RELATIONSHIPS
-from rayft.graph.cypher.parser.vector_writes import VECTOR_WRITES
+from rayft.graph.cypher.parser.clauses.search import SEARCH_NODES, SEARCH_RELATIONSHIPS
+from rayft.graph.cypher.parser.clauses.vector_writes import VECTOR_WRITES
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, SchemaError
 from rayft.graph.storage.index.neighbours import Floats
@@ -150,7 +150,7 @@ _COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
 
 
 def _search(entity: str, name: str) -> Procedure:
-    """The procedure to which the parser rewrites the clause SEARCH (``parser/search.py``)."""
+    """The procedure to which the parser rewrites SEARCH (``parser/clauses/search.py``)."""
 
     def search(call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
         index_name, query, limit, tests = arguments

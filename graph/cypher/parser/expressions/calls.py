@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, place_in_file
 from rayft.graph.cypher.parser.expressions.comprehensions import (
     all_reduce,
     gathered,
@@ -12,7 +13,6 @@ from rayft.graph.cypher.parser.expressions.operators import NORMAL_FORMS
 from rayft.graph.cypher.parser.lexer import (
     NAMES,
 )
-from rayft.graph.cypher.parser.load import PLACE_FUNCTIONS, place_in_file
 from rayft.graph.cypher.parser.types import accept_not_null, read_coordinates
 from rayft.graph.cypher.syntax import (
     CountStar,

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.parser import columns
+from rayft.graph.cypher.parser.clauses import columns
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.errors import GraphError
 

@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from rayft.graph.cypher.parser.columns import with_named_columns
+from rayft.graph.cypher.parser.clauses.columns import with_named_columns
 from rayft.graph.cypher.syntax import (
     Binary,
     CallSubquery,
