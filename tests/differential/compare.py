@@ -22,8 +22,10 @@ from neo4j.time import DateTime
 from rayft.graph.cypher import prepared
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators.paths import reach
-from rayft.graph.cypher.planner import context, patterns, planner, unions, writes
+from rayft.graph.cypher.planner import context, planner, writes
+from rayft.graph.cypher.planner.access_paths import unions
 from rayft.graph.cypher.planner.context import Statistics, conjuncts
+from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.rules import stages
 from rayft.graph.engine import Engine, QueryLimits, Transaction

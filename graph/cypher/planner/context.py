@@ -147,7 +147,7 @@ class PlannerContext:
     plan_subquery: Callable[[PlannerContext, Query, Scope], tuple[Plan, tuple[str, ...]]]
     # What clauses before have said of variables: for estimates, as a name may be used again.
     labels: dict[str, set[str]] = field(default_factory=dict)
-    # Whether a pattern is being planned as a way to one of its nodes (``semi_joins.py``).
+    # Whether a pattern is being planned as a way to one of its nodes (``matching/semi_joins.py``).
     in_semi_join: bool = False
     _counter: int = field(default=0)
 

@@ -23,8 +23,8 @@ from rayft.graph.cypher.planner.context import (
     conjuncts,
     is_plain,
 )
-from rayft.graph.cypher.planner.matches import apart_from_rows, together
-from rayft.graph.cypher.planner.patterns import plan_matches, plan_pattern
+from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
+from rayft.graph.cypher.planner.matching.patterns import plan_matches, plan_pattern
 from rayft.graph.cypher.planner.projection import plan_projection
 from rayft.graph.cypher.planner.pushdown import filtered_early
 from rayft.graph.cypher.planner.subqueries import plan_call, plan_foreach, plan_once

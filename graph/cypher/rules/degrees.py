@@ -12,7 +12,7 @@ from dataclasses import replace
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.effects import is_random, is_random_step
 from rayft.graph.cypher.planner.context import free_variables
-from rayft.graph.cypher.planner.pattern_graph import flipped
+from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
 from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, Literal, Variable
 

@@ -20,8 +20,8 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.effects import has_state, is_random
+from rayft.graph.cypher.planner.access_paths.indexes import property_of
 from rayft.graph.cypher.planner.context import Statistics, free_variables
-from rayft.graph.cypher.planner.indexes import property_of
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
 from rayft.graph.cypher.rules.top import stacked, subject_of, value_below
 from rayft.graph.cypher.rules.turned_patterns import beginning_at

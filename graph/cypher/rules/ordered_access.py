@@ -18,6 +18,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.planner.access_paths.indexes import bounds, equalities
 from rayft.graph.cypher.planner.context import (
     IndexUse,
     Statistics,
@@ -25,7 +26,6 @@ from rayft.graph.cypher.planner.context import (
     conjuncts,
     free_variables,
 )
-from rayft.graph.cypher.planner.indexes import bounds, equalities
 from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull, Property, Variable
 from rayft.graph.storage.base.nested_values import path_keys
 

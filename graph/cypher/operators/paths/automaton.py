@@ -1,4 +1,4 @@
-"""Shortest walks that an automaton accepts (``planner/automaton.py``).
+"""Shortest walks that an automaton accepts (``planner/matching/automaton.py``).
 
 The search is breadth first over pairs of a node and a state. It reaches each pair once, so its time
 is linear in the graph, where the number of trails is exponential.

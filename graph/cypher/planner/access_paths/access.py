@@ -1,8 +1,8 @@
 """Access paths: how the nodes of one pattern variable can be found, and how many there will be.
 
-The one with the fewest expected rows is taken: by id, by an index (``planner/indexes.py``), by
-label, all nodes. A predicate that the path answers exactly is *consumed*; where it may give too
-much (``elementId``) the predicate stays as a filter.
+The one with the fewest expected rows is taken: by id, by an index
+(``planner/access_paths/indexes.py``), by label, all nodes. A predicate that the path answers
+exactly is *consumed*; where it may give too much (``elementId``) the predicate stays as a filter.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from rayft.graph.cypher.plan import (
     NodeLabelScan,
     Plan,
 )
+from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, AccessPath, index_paths
+from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
-from rayft.graph.cypher.planner.indexes import IN_ROWS, AccessPath, index_paths
 from rayft.graph.cypher.planner.labels import label_share
-from rayft.graph.cypher.planner.pattern_graph import Edge, named_types
-from rayft.graph.cypher.planner.predicates import members_of
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, named_types
 from rayft.graph.cypher.syntax import (
     Binary,
     DynamicLabels,

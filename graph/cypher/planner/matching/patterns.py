@@ -3,7 +3,7 @@
 A MATCH is turned into a *pattern graph* (nodes, edges and a bag of predicates, inline labels and
 properties among them). It is then solved step by step: apply every predicate whose variables are
 bound; else follow an edge whose two ends are bound; else the next edge from a bound node in the
-order that ``order.py`` has found; else begin the next component with its cheapest leaf.
+order that ``matching/order.py`` has found; else begin the next component with its cheapest leaf.
 
 A node that an index finds at once is looked up before any edge leads to it: the edge between two
 bound nodes is walked from the end with fewer relationships, so a hub costs nothing.
@@ -42,7 +42,14 @@ from rayft.graph.cypher.plan import (
     Unwind,
     VariableExpand,
 )
-from rayft.graph.cypher.planner.access import AccessPath
+from rayft.graph.cypher.planner.access_paths.access import AccessPath
+from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, equalities
+from rayft.graph.cypher.planner.access_paths.predicates import factors, members_of
+from rayft.graph.cypher.planner.access_paths.unions import (
+    best_relationship_start,
+    best_start,
+    either_end,
+)
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,
@@ -50,18 +57,17 @@ from rayft.graph.cypher.planner.context import (
     free_variables,
     has_pattern,
 )
-from rayft.graph.cypher.planner.estimates import SIDES, Estimates
-from rayft.graph.cypher.planner.indexes import IN_ROWS, equalities
 from rayft.graph.cypher.planner.labels import label_conjuncts
-from rayft.graph.cypher.planner.order import best_order
-from rayft.graph.cypher.planner.paths import (
+from rayft.graph.cypher.planner.matching.estimates import SIDES, Estimates
+from rayft.graph.cypher.planner.matching.order import best_order
+from rayft.graph.cypher.planner.matching.paths import (
     is_one_search,
     plan_selected,
     repeat_plan,
     repeated_edge,
     search_plan,
 )
-from rayft.graph.cypher.planner.pattern_graph import (
+from rayft.graph.cypher.planner.matching.pattern_graph import (
     Edge,
     PatternGraph,
     Predicate,
@@ -73,11 +79,9 @@ from rayft.graph.cypher.planner.pattern_graph import (
     narrows,
     step_test,
 )
-from rayft.graph.cypher.planner.predicates import factors, members_of
-from rayft.graph.cypher.planner.semi_joins import through_pattern
-from rayft.graph.cypher.planner.shortest import filtered_search, with_tests_inside
-from rayft.graph.cypher.planner.step_predicates import length_bound, move_into_steps
-from rayft.graph.cypher.planner.unions import best_relationship_start, best_start, either_end
+from rayft.graph.cypher.planner.matching.semi_joins import through_pattern
+from rayft.graph.cypher.planner.matching.shortest import filtered_search, with_tests_inside
+from rayft.graph.cypher.planner.matching.step_predicates import length_bound, move_into_steps
 from rayft.graph.cypher.syntax import (
     Binary,
     Direction,

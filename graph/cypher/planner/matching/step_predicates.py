@@ -17,7 +17,7 @@ from rayft.graph.cypher.planner.context import (
     has_pattern,
     rename_variables,
 )
-from rayft.graph.cypher.planner.pattern_graph import Edge, PatternGraph, Predicate
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, Predicate
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,

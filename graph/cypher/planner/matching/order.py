@@ -11,8 +11,8 @@ from __future__ import annotations
 import heapq
 from collections.abc import Sequence
 
-from rayft.graph.cypher.planner.estimates import Estimates, Reached
-from rayft.graph.cypher.planner.pattern_graph import Edge, Predicate
+from rayft.graph.cypher.planner.matching.estimates import Estimates, Reached
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, Predicate
 
 __all__ = ["best_order"]
 

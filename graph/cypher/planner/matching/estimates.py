@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
-from rayft.graph.cypher.planner.access import selectivity
+from rayft.graph.cypher.planner.access_paths.access import selectivity
+from rayft.graph.cypher.planner.access_paths.indexes import property_of
 from rayft.graph.cypher.planner.context import Statistics
-from rayft.graph.cypher.planner.indexes import property_of
-from rayft.graph.cypher.planner.pattern_graph import Edge, flipped
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
 from rayft.graph.cypher.syntax import Binary, Direction, Expression, HasLabels, Variable
 
 __all__ = ["SIDES", "Estimates", "Reached"]

@@ -24,13 +24,17 @@ from rayft.graph.cypher.plan import (
     NodeLabelScan,
     Plan,
 )
-from rayft.graph.cypher.planner.access import AccessPath, best_access, relationship_access
+from rayft.graph.cypher.planner.access_paths.access import (
+    AccessPath,
+    best_access,
+    relationship_access,
+)
+from rayft.graph.cypher.planner.access_paths.disjunctions import union_of, with_disjunctions
+from rayft.graph.cypher.planner.access_paths.indexes import equalities
 from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
-from rayft.graph.cypher.planner.disjunctions import union_of, with_disjunctions
-from rayft.graph.cypher.planner.estimates import Estimates
-from rayft.graph.cypher.planner.indexes import equalities
 from rayft.graph.cypher.planner.labels import label_alternatives, named_by
-from rayft.graph.cypher.planner.pattern_graph import Edge, PatternGraph, flipped
+from rayft.graph.cypher.planner.matching.estimates import Estimates
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, flipped
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,

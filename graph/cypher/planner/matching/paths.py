@@ -11,7 +11,6 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher.plan import Argument, Plan, Repeat, SelectPaths, ShortestPath
-from rayft.graph.cypher.planner.automaton import automaton_of
 from rayft.graph.cypher.planner.context import (
     PlannerContext,
     Scope,
@@ -20,7 +19,8 @@ from rayft.graph.cypher.planner.context import (
     free_variables,
     has_pattern,
 )
-from rayft.graph.cypher.planner.pattern_graph import Edge, judged_by_steps
+from rayft.graph.cypher.planner.matching.automaton import automaton_of
+from rayft.graph.cypher.planner.matching.pattern_graph import Edge, judged_by_steps
 from rayft.graph.cypher.syntax import (
     Direction,
     Expression,

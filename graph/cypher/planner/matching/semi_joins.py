@@ -15,7 +15,10 @@ from operator import itemgetter
 
 from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan, children
-from rayft.graph.cypher.planner.access import best_access
+from rayft.graph.cypher.planner.access_paths.access import best_access
+from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
+from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
+from rayft.graph.cypher.planner.access_paths.predicates import disjuncts, factors
 from rayft.graph.cypher.planner.context import (
     PlannerContext,
     Scope,
@@ -23,9 +26,6 @@ from rayft.graph.cypher.planner.context import (
     conjuncts,
     has_pattern,
 )
-from rayft.graph.cypher.planner.disjunctions import union_of
-from rayft.graph.cypher.planner.indexes import AccessPath
-from rayft.graph.cypher.planner.predicates import disjuncts, factors
 from rayft.graph.cypher.syntax import (
     Expression,
     HasLabels,

@@ -12,9 +12,9 @@ from dataclasses import replace
 
 from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter, Plan
+from rayft.graph.cypher.planner.access_paths.indexes import AccessPath, property_of
+from rayft.graph.cypher.planner.access_paths.predicates import disjuncts
 from rayft.graph.cypher.planner.context import conjuncts, free_variables, has_pattern
-from rayft.graph.cypher.planner.indexes import AccessPath, property_of
-from rayft.graph.cypher.planner.predicates import disjuncts
 from rayft.graph.cypher.syntax import Binary, Expression
 from rayft.graph.values.vector import Kind
 

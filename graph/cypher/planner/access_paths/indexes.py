@@ -32,8 +32,8 @@ from rayft.graph.cypher.plan import (
     Plan,
     Unwind,
 )
+from rayft.graph.cypher.planner.access_paths.predicates import members_of
 from rayft.graph.cypher.planner.context import IndexUse, Statistics, free_variables
-from rayft.graph.cypher.planner.predicates import members_of
 from rayft.graph.cypher.syntax import (
     Binary,
     Comparison,
