@@ -153,7 +153,7 @@ class ValuesBuilder:
             found = np.full(len(chosen), _MISSING_INTEGER if whole else np.nan)
             for places, page in numbers:
                 found[places] = page
-            return found[chosen]  # type: ignore[no-any-return]
+            return found.compress(chosen)
         places = np.concatenate([places for places, _ in lists])
         sizes = np.concatenate([page.lengths for _, page in lists])
         lengths, starts = np.full(len(chosen), -1, np.int32), np.zeros(len(chosen), np.int64)

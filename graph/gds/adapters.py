@@ -47,40 +47,43 @@ class GdsAlgorithm:
     size_option: str = ""  # leaves out small communities in the modes stream and write
 
 
-GDS_ALGORITHMS: list[GdsAlgorithm] = []
+class _Algorithms(list[GdsAlgorithm]):
+    def add(
+        self,
+        name: str,
+        form: type[Result],
+        streamed: Outputs,
+        statistics: Outputs,
+        *options: Option | str | tuple[str, Mapping[str, Any]],
+        entry: str = "",
+        description: str = "",
+        **more: Any,
+    ) -> Callable[[Adapter], Adapter]:
+        """Enter an adapter of the table's algorithm ``entry``, or else of ``name``.
 
-
-def _offers(
-    name: str,
-    form: type[Result],
-    streamed: Outputs,
-    statistics: Outputs,
-    *options: Option | str | tuple[str, Mapping[str, Any]],
-    entry: str = "",
-    description: str = "",
-    **more: Any,
-) -> Callable[[Adapter], Adapter]:
-    """Enter an adapter of the table's algorithm ``entry``, which by default is called ``name``.
-
-    An option that is a name is the table's, and is passed on. It may have fields that differ.
-    """
-    row = ALGORITHMS[entry or name]
-    known = {alias: each for each in row.options for alias in (each.name, *each.aliases)}
-    own = [(each, {}) if isinstance(each, str) else each for each in options]
-    taken = tuple(
-        each if isinstance(each, Option) else replace(known[each[0]], name=each[0], **each[1])
-        for each in own
-    )
-
-    def enter(compute: Adapter) -> Adapter:
-        text = description or row.description
-        GDS_ALGORITHMS.append(
-            GdsAlgorithm(name, row.name, text, compute, form, streamed, statistics, taken, **more)
+        An option that is a name is the table's, and is passed on. It may have fields that differ.
+        """
+        row = ALGORITHMS[entry or name]
+        known = {alias: each for each in row.options for alias in (each.name, *each.aliases)}
+        own = [(each, {}) if isinstance(each, str) else each for each in options]
+        taken = tuple(
+            each if isinstance(each, Option) else replace(known[each[0]], name=each[0], **each[1])
+            for each in own
         )
-        return compute
 
-    return enter
+        def enter(compute: Adapter) -> Adapter:
+            text = description or row.description
+            self.append(
+                GdsAlgorithm(
+                    name, row.name, text, compute, form, streamed, statistics, taken, **more
+                )
+            )
+            return compute
 
+        return enter
+
+
+GDS_ALGORITHMS = _Algorithms()
 
 _K = 10
 _PATH_BYTES = 300  # of the two arrays that a path has, besides their numbers
@@ -144,14 +147,14 @@ def _convergence(columns: Columns) -> dict[str, Any]:
     return {"ranIterations": summary["iterations"], "didConverge": summary["converged"]}
 
 
-@_offers("degree", NodeResult, _SCORES, _CENTRALITY, _WEIGHT, _ORIENTATION)
+@GDS_ALGORITHMS.add("degree", NodeResult, _SCORES, _CENTRALITY, _WEIGHT, _ORIENTATION)
 def _degree(run: Invocation) -> Result:
     direction = {"NATURAL": OUT, "REVERSE": IN}.get(run.configuration["orientation"], BOTH)
     graph = run.graph(both_ways=True, positive=True)
     return _scores(run, run.compute("score", graph, direction=direction)["score"])
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "pageRank",
     NodeResult,
     _SCORES,
@@ -180,12 +183,12 @@ def _page_rank(run: Invocation) -> Result:
     return _scores(run, scaled(found["score"]), **_convergence(found))
 
 
-@_offers("closeness", NodeResult, _SCORES, _CENTRALITY, "useWassermanFaust")
+@GDS_ALGORITHMS.add("closeness", NodeResult, _SCORES, _CENTRALITY, "useWassermanFaust")
 def _closeness(run: Invocation) -> Result:
     return _scores(run, run.compute("score")["score"])
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "betweenness",
     NodeResult,
     _SCORES,
@@ -223,7 +226,7 @@ def _groups(
     return NodeResult(columns, found | more, stored if levels is None else _LEVELS)
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "wcc",
     NodeResult,
     _COMPONENTS,
@@ -254,13 +257,13 @@ def _components(run: Invocation) -> Result:
     return _groups(run, found, "component")
 
 
-@_offers("scc", NodeResult, _COMPONENTS, _COMPONENT_SIZES, _CONSECUTIVE)
+@GDS_ALGORITHMS.add("scc", NodeResult, _COMPONENTS, _COMPONENT_SIZES, _CONSECUTIVE)
 def _strong_components(run: Invocation) -> Result:
     found = run.compute("component", run.graph(both_ways=True))
     return _groups(run, found["component"], "component")
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "labelPropagation",
     NodeResult,
     _COMMUNITIES,
@@ -278,7 +281,7 @@ def _label_propagation(run: Invocation) -> Result:
     return _groups(run, found["community"], "community", **_convergence(found))
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "louvain",
     NodeResult,
     _COMMUNITIES | {_LEVELS: "list of integer"},
@@ -287,7 +290,7 @@ def _label_propagation(run: Invocation) -> Result:
     option("maxIterations", "integer", 10, "iterations", low=1),
     size_option="minCommunitySize",
 )
-@_offers(
+@GDS_ALGORITHMS.add(
     "leiden",
     NodeResult,
     _COMMUNITIES | {_LEVELS: "list of integer"},
@@ -322,7 +325,7 @@ def _node_values(run: Invocation, column: str, values: Array, **more: Any) -> Re
     return NodeResult(columns, {"nodeCount": run.selection.count, **more}, column)
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "triangleCount",
     NodeResult,
     _NODE | {"triangleCount": "integer"},
@@ -337,7 +340,7 @@ def _triangles(run: Invocation) -> Result:
     return _node_values(run, "triangleCount", found["triangles"], globalTriangleCount=total)
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     _COEFFICIENT,
     NodeResult,
     _NODE | {_COEFFICIENT: "float"},
@@ -352,7 +355,7 @@ def _clustering(run: Invocation) -> Result:
     return _node_values(run, _COEFFICIENT, values, averageClusteringCoefficient=mean)
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "kcore", NodeResult, _NODE | {"coreValue": "integer"}, {"degeneracy": "integer"}, entry="kCore"
 )
 def _cores(run: Invocation) -> Result:
@@ -373,7 +376,7 @@ def _pairs(run: Invocation, found: Columns, **more: Any) -> Result:
     return PairResult({name: found[name] for name in _PAIRS}, summary | more)
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "nodeSimilarity",
     PairResult,
     _PAIRS,
@@ -418,7 +421,7 @@ def similarity_properties(given: Any) -> dict[str, str]:
     return found
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "knn",
     PairResult,
     _PAIRS,
@@ -440,7 +443,7 @@ def _knn(run: Invocation) -> Result:
     return _pairs(run, found, nodePairsConsidered=found["summary"]["pairs"], **_convergence(found))
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "fastRP",
     NodeResult,
     _NODE | {"embedding": "list of float"},
@@ -471,7 +474,7 @@ def _source(run: Invocation) -> Array:
     return sources
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "shortestPath.dijkstra",
     PathResult,
     _PATHS,
@@ -484,7 +487,7 @@ def _source(run: Invocation) -> Array:
     description="The cheapest path from a node to one or more others",
     required=("sourceNode",),
 )
-@_offers(
+@GDS_ALGORITHMS.add(
     "allShortestPaths.dijkstra",
     PathResult,
     _PATHS,
@@ -495,7 +498,7 @@ def _source(run: Invocation) -> Array:
     description="The cheapest paths from a node to all that it reaches",
     required=("sourceNode",),
 )
-@_offers(
+@GDS_ALGORITHMS.add(
     "shortestPath.yens",
     PathResult,
     _PATHS,
@@ -538,7 +541,7 @@ def _paths(run: Invocation) -> Result:
     )
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "allShortestPaths",
     Result,
     {"sourceNodeId": "integer", "targetNodeId": "integer", "distance": "float"},
@@ -553,8 +556,8 @@ def _all_pairs(run: Invocation) -> Result:
     return Result(ends | {"distance": found["cost"]})
 
 
-@_offers("bfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
-@_offers("dfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
+@GDS_ALGORITHMS.add("bfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
+@GDS_ALGORITHMS.add("dfs", TraversalResult, _VISITS, {}, *_SEARCH, required=("sourceNode",))
 def _traversal(run: Invocation) -> Result:
     graph, sources, depth = run.graph(), _source(run), run.configuration["maxDepth"]
     targets = graph.ids[run.positions("targetNodes", run.configuration["targetNodes"])]
@@ -567,7 +570,7 @@ def _traversal(run: Invocation) -> Result:
     return TraversalResult({"nodeIds": nodes[: hits[0] + 1] if len(hits) else nodes})
 
 
-@_offers(
+@GDS_ALGORITHMS.add(
     "dag.topologicalSort",
     Result,
     _NODE | {"maxDistanceFromSource": "float"},
