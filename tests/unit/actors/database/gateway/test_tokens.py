@@ -310,3 +310,22 @@ def test_renaming_a_role_lifts_no_denial_of_a_token(cluster: BoltCluster, issuer
             assert values(kay, "MATCH (s:Staff) RETURN s.pay") == [[None]], statement
         with pytest.raises(Forbidden):
             values(kay, "CREATE ()")
+
+
+def test_a_trigger_runs_with_the_roles_of_its_invokers_token(
+    cluster: BoltCluster, issuer: Issuer
+) -> None:
+    trigger = "CREATE TRIGGER t {} ON CREATE AFTER COMMIT EXECUTE CREATE (:Audit)"
+    boss, clerk = (neo4j.bearer_auth(issuer.token(groups=[role])) for role in ("admin", "clerks"))
+    with cluster.driver(auth=boss) as admin, cluster.driver(auth=clerk) as user:
+        with pytest.raises(Forbidden, match="SECURITY INVOKER"):
+            values(admin, trigger.format(""))
+        values(admin, trigger.format("SECURITY INVOKER"))
+        values(admin, "CREATE ROLE clerks AS COPY OF editor")
+        values(admin, "DENY CREATE ON GRAPH * NODES Audit TO clerks")
+        for driver in (admin, user):
+            values(driver, "CREATE ()")
+        cluster.do(cluster.cluster.settle)
+        assert values(admin, "SHOW TRIGGERS YIELD backlog, failures") == [[0, 1]]
+        values(admin, "DROP TRIGGER t")
+        assert values(admin, "MATCH (a:Audit) RETURN count(a)") == [[1]]
