@@ -89,7 +89,7 @@ def restore_backup(
         restore.send(graphs)
         restore.finish()
     except Exception as error:
-        if not (restore.done or restore.created or restore.access.has_changed):
+        if not (restore.done or restore.created or restore.altered or restore.access.has_changed):
             raise
         raise PartlyRestored(restore.progress_text(error)) from error
     names = tuple(restore.targets.values())
@@ -154,6 +154,7 @@ class _Restore:
             self._branches.setdefault(branch.parent, []).append(branch)
         self.done: list[str] = []
         self.created: list[str] = []
+        self.altered: list[str] = []  # existing databases that were given nestedProperties
         self.remarks: list[str] = []
 
     def check(self) -> None:
@@ -185,6 +186,7 @@ class _Restore:
             if name not in self.existing:
                 self._command("CREATE DATABASE $name", name=name)
                 self.created.append(name)
+            self._allow_nested(records[number], name)
             self.access.restore_denials(records[number], name)
             of_branches = (one for _, one in islice(graphs, 2 * len(branches)))
             self._uploader.send(graph, partial(self._run, name), branches, of_branches)
@@ -192,6 +194,15 @@ class _Restore:
                 names = [branch.name.partition("@")[2] for branch in branches]
                 self.remarks.append(f"restored the branches of {name}: {listed(names)}")
             self.done.append(name)
+
+    def _allow_nested(self, record: DatabaseRecord, name: str) -> None:
+        """Set ``nestedProperties`` before the graph arrives, whose triggers may run at once."""
+        present = self._present.named(name)
+        if record.nested_properties and not (present and present.nested_properties):
+            self._command("ALTER DATABASE $name SET OPTION nestedProperties true", name=name)
+            if present is not None:
+                self.altered.append(name)
+                self.remarks.append(f"{name} now has the option nestedProperties of the backup")
 
     def finish(self) -> None:
         """Give the databases their settings and aliases, and then restore the users."""
@@ -258,6 +269,7 @@ class _Restore:
         done = f" ({listed(self.done)})" if self.done else ""
         text = f"{_reason(error)}. Restored before that: {len(self.done):,} of "
         text += f"{len(self.targets):,} databases{done}"
+        text += f"; nestedProperties was set for {listed(self.altered)}" if self.altered else ""
         text += f", and '{empty[0]}' was created. " if empty else ". "
         return f"{text}To complete the restore, run it again with --replace"
 

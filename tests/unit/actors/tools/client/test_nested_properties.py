@@ -15,6 +15,7 @@ import rayft
 from rayft.actors.database.databases.changes import AlterDatabase, encode_change
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.requests import ChangeDatabases
+from rayft.actors.tools.backup.upload import Uploader
 from rayft.graph.cypher.literals import shown
 from tests.make_request import Autocommit
 
@@ -133,6 +134,27 @@ def test_a_backup_has_the_values_the_index_and_the_option(
         assert option(other, "docs") is True
         assert in_split(other.use("docs")) == [(ADDRESS, [ADDRESS])]
         assert (["address.city"],) in rows(other.use("docs"), "SHOW INDEXES YIELD properties")
+
+
+@pytest.mark.parametrize("target", ["neo4j", "fresh"])
+def test_a_restore_sets_the_option_before_triggers_can_run(
+    db: rayft.Database,
+    docs: rayft.Database,
+    tmp_path: Path,
+    target: str,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    docs.backup(tmp_path / "docs.backup")
+    seen, send = [], Uploader.send
+
+    def look_and_send(*arguments: Any) -> None:
+        seen.append(option(db, target))
+        send(*arguments)
+
+    monkeypatch.setattr(Uploader, "send", look_and_send)
+    db.use(target).restore(tmp_path / "docs.backup")
+    assert seen == [True]
+    assert in_split(db.use(target)) == [(ADDRESS, [ADDRESS])]
 
 
 def test_a_dump_creates_the_same_graph(db: rayft.Database, docs: rayft.Database) -> None:
