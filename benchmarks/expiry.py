@@ -72,15 +72,23 @@ async def run(addresses: Sequence[str], nodes: int, hub: int) -> None:
     pairs = zip(addresses, WRITES, strict=False)
     writers = [asyncio.create_task(write(*pair, phases)) for pair in pairs]
     spent = []
-    for step in steps.values():
-        started = time.monotonic()
-        await step()
-        spent.append(time.monotonic() - started)
-        phases.append([])
+    try:
+        for step in steps.values():
+            started = time.monotonic()
+            try:
+                await step()
+            finally:
+                spent.append(time.monotonic() - started)
+                phases.append([])
+    finally:  # also after Ctrl-C
+        show(list(steps), spent, phases)
     for writer in writers:
         if writer.done():
             writer.result()
         writer.cancel()
+
+
+def show(steps: list[str], spent: list[float], phases: list[list[float]]) -> None:
     print(f"{'':12s} {'seconds':>8s} {'writes':>8s} {'p50 ms':>8s} {'p99 ms':>8s} {'max ms':>8s}")
     for name, seconds, times in zip(steps, spent, phases, strict=False):
         shown = [1_000 * percentile(times or [0.0], rank) for rank in (50, 99, 100)]
