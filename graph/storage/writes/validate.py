@@ -10,7 +10,7 @@ older root may fail here, because the entity is gone (``ConflictError``: retry) 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 
 import numpy as np
 
@@ -35,11 +35,14 @@ from rayft.graph.storage.write_set import (
     WriteSet,
 )
 from rayft.graph.storage.writes.constraints import check_required, check_unique
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["check_connected", "check_references", "dangling", "validate"]
 
 _DELETIONS = frozenset([DeleteNodes, DeleteRelationships, NodeDeleted, RelationshipDeleted])
+_MANY_OPERATIONS = 16
+_IDS_AT_ONCE_MAX = 1 << 18
+_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
 def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> None:
@@ -134,6 +137,11 @@ class _Created:
         return GraphError(f"a write set creates one {self.what} twice")
 
 
+def _all_exist(parts: list[IntArray], exist: Callable[[IntArray], BoolArray]) -> bool:
+    """Whether all ids exist. False also for so many that they are better checked in parts."""
+    return sum(map(len, parts)) <= _IDS_AT_ONCE_MAX and bool(exist(np.concatenate(parts)).all())
+
+
 class _References:
     """Checks that operations refer to existing entities and leave nothing dangling."""
 
@@ -142,11 +150,13 @@ class _References:
         self.operations = write_set.operations
         self.nodes = _Created("node")
         self.relationships = _Created("relationship")
+        self._has_nodes = self._has_relationships = False  # the root has all that are referred to
 
     def check(self, partial: bool) -> set[str]:
         """Run the checks, and return the kinds of entities that are changed or deleted."""
         changed: set[str] = set()
         deletes = False
+        self._know_all_at_once()
         for op in self.operations:
             if isinstance(op, CreateNodes):
                 check_new_ids(op.ids, self.root.alive, self.root.next_node_id, "node")
@@ -170,7 +180,24 @@ class _References:
             self._nothing_dangles()
         return changed
 
+    def _know_all_at_once(self) -> None:
+        """Look up the ids of many operations together: irregular data has one for each name."""
+        if len(self.operations) < _MANY_OPERATIONS:
+            return
+        nodes, relationships = [_NO_IDS], [_NO_IDS]
+        for op in self.operations:
+            if isinstance(op, CreateRelationships):
+                nodes += op.sources, op.targets
+            elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
+                relationships.append(op.ids)
+            elif isinstance(op, (SetNodeProperty, AddLabel, RemoveLabel, DeleteNodes)):
+                nodes.append(op.ids)
+        self._has_nodes = _all_exist(nodes, self.root.nodes_alive)
+        self._has_relationships = _all_exist(relationships, self.root.relationships_alive)
+
     def _known_nodes(self, ids: IntArray) -> None:
+        if self._has_nodes:
+            return
         if len(ids) == 1 and (ids.item(0) in self.root.alive or ids.item(0) in self.nodes.singles):
             return
         alive = self.root.nodes_alive(ids)
@@ -179,6 +206,8 @@ class _References:
             raise ConflictError(f"node {gone} does not exist any more; retry the transaction")
 
     def _known_relationships(self, ids: IntArray) -> None:
+        if self._has_relationships:
+            return
         alive = self.root.relationships_alive(ids)
         gone = None if alive.all() else self.relationships.missing(ids[~alive])
         if gone is not None:

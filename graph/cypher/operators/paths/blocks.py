@@ -15,7 +15,15 @@ from dataclasses import dataclass
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import Execution, Operator, entity_ids, pick
+from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
+    Execution,
+    Operator,
+    entity_ids,
+    page_sizes,
+    pages,
+    pick,
+)
 from rayft.graph.cypher.operators.paths.walks import Matrix, relationship_lists
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.storage.base.distinct import among
@@ -134,13 +142,14 @@ class TrailsOperator(Operator):
         nothing = np.zeros((len(rows), 0), dtype=np.int64)
         stack = [Block(rows, nodes, nothing, (nothing,) * len(self.lists))]
         budget.charge(stack[0].nbytes)
+        sizes = page_sizes(execution, FEW_ROWS)
         while stack:
             budget.check()
             block = stack.pop()
             budget.release(block.nbytes)
             depth = block.trail.shape[1] // self.width
             if depth >= self.minimum:
-                yield from self._output(execution, chunk, block)
+                yield from self._output(chunk, block, sizes)
             if not len(block.rows):
                 continue
             if maximum is not None and depth >= maximum:
@@ -162,15 +171,14 @@ class TrailsOperator(Operator):
         allowed &= (before[:, :, None] != newest[:, None, :]).all(axis=1)  # also in a WALK
         return block.take(np.flatnonzero(allowed.all(axis=1)))
 
-    def _output(self, execution: Execution, chunk: Chunk, block: Block) -> Iterator[Chunk]:
+    def _output(self, chunk: Chunk, block: Block, sizes: Iterator[int]) -> Iterator[Chunk]:
         if self.into:
             targets, valid = entity_ids(chunk.columns[self.target], Kind.NODE)
             mask = targets[block.rows] == block.nodes
             if valid is not None:
                 mask &= valid[block.rows]
             block = block.take(mask)
-        for start in range(0, len(block.rows), execution.chunk_rows):
-            part = block.take(slice(start, start + execution.chunk_rows))
+        for part in map(block.take, pages(len(block.rows), sizes)):
             added: dict[str, Vector] = {}
             if self.relationships is not None:
                 added[self.relationships] = relationship_lists(self._as_read(part.trail))
