@@ -57,10 +57,17 @@ def _attributes(entity: Node | Relationship, flat: bool, name: str, value: Any) 
     return {**found, name: value}
 
 
-def _flat(value: Any) -> bool | int | float | str:
-    if isinstance(value, (bool, int, float, str)):
+def _flat(value: Any) -> Any:
+    plain = _plain(value)
+    return json.dumps(plain, ensure_ascii=False) if isinstance(plain, (list, dict)) else plain
+
+
+def _plain(value: Any) -> Any:
+    if value is None or isinstance(value, (bool, int, float, str)):
         return value
+    if isinstance(value, Mapping):
+        return {key: _plain(member) for key, member in value.items()}
     value = value.to_native() if isinstance(value, NumberVector) else value
     if isinstance(value, (list, tuple)) and not isinstance(value, (Duration, Point)):
-        return json.dumps([_flat(member) for member in value], ensure_ascii=False)
+        return list(map(_plain, value))
     return scalar_text(value)

@@ -158,6 +158,12 @@ def test_large_integers_beside_null_are_not_rounded(db: rayft.Database, rows: in
     assert db.run(query, rows=rows, large=large).to_polars()["x"][-1] == large
 
 
+def test_nested_values_of_a_flat_graph_are_json(db: rayft.Database) -> None:
+    query = "RETURN apoc.create.vNode([], {m: {day: date('2020-01-01'), lists: [[1], [null]]}})"
+    [(_, attributes)] = db.run(query).to_networkx().nodes(data=True)
+    assert attributes["m"] == '{"day": "2020-01-01", "lists": [[1], [null]]}'
+
+
 def test_a_graph(db: rayft.Database) -> None:
     graph = db.run("MATCH p = (:Person {name: 'Ada'})-->() RETURN [p] AS paths").to_networkx(
         flat=False
