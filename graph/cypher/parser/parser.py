@@ -10,7 +10,6 @@ aggregates, what CREATE allows in a pattern) is left to ``analysis``.
         [ON ERROR FAIL | CONTINUE | BREAK] [REPORT STATUS AS s]]
     FOREACH (x IN list | updating clauses)
     CYPHER [5 | 25] [option=value ...]     5: WITH must stand between writing and reading
-    USE neo4j                              accepted and ignored: there is one database
 
 The parser is one object in four layers, because patterns, expressions and clauses stand inside
 one another: ``Cursor`` (``base.py``), ``PatternParser``, ``ExpressionParser`` and ``Parser``. What
@@ -38,10 +37,11 @@ from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, read_load_cs
 from rayft.graph.cypher.parser.clauses.merge import read_merge, with_own_values
 from rayft.graph.cypher.parser.clauses.search import as_one_clause, read_search
 from rayft.graph.cypher.parser.clauses.sequences import as_clauses, before_next, chosen, part_of
+from rayft.graph.cypher.parser.clauses.use import read_use
 from rayft.graph.cypher.parser.clauses.vector_writes import read_vector_write
 from rayft.graph.cypher.parser.commands.grammar import read_command, without_secrets
 from rayft.graph.cypher.parser.expressions import ExpressionParser
-from rayft.graph.cypher.parser.lexer import ANY_NAMES, locate, syntax_error, tokenize
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, syntax_error, tokenize
 from rayft.graph.cypher.parser.options import read_options
 from rayft.graph.cypher.parser.schema import read_schema_command
 from rayft.graph.cypher.parser.show import read_show_clause
@@ -94,9 +94,6 @@ from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["Parser", "parse"]
 
-# The names that gateways of earlier releases leave in a statement, for their one database.
-_DATABASES: Final = ("neo4j", "memgraph")
-_DATABASE_NOT_FOUND: Final = "Neo.ClientError.Database.DatabaseNotFound"
 _READING: Final = (Match, Unwind, CallProcedure, CallSubquery)
 # What reading a clause inside a clause takes from the stack, in levels of nesting.
 _CLAUSE_LEVELS: Final = 4
@@ -115,14 +112,27 @@ class Parser(ExpressionParser):
     _before: Clause | None = None
     # The columns of the query before NEXT, while the one behind it is read.
     _given: Sequence[str] = ()
+    # The databases of USE clauses by their places in the text, if the caller collects them.
+    uses: dict[tuple[int, int], str] | None = None
+    after_use = False  # such a clause was read, and the query that it belongs to has not begun
+    partial = False  # a part of the statement has no such clause
+
+    def prefix(self) -> Mode:
+        """Read what may stand before any statement: CYPHER, EXPLAIN or PROFILE, and USE."""
+        mode, begin = Mode.RUN, -1
+        while self.at != begin:
+            begin = self.at
+            self.options()
+            if mode is Mode.RUN and self.kinds[self.at] in ("EXPLAIN", "PROFILE"):
+                mode = Mode[self.kinds[self.at]]
+                self.at += 1
+            elif not self.after_use:
+                read_use(self)
+        self.partial = not self.after_use
+        return mode
 
     def statement(self) -> Statement | Command:
-        mode = Mode.RUN
-        self.options()
-        if self.kinds[self.at] in ("EXPLAIN", "PROFILE"):
-            mode = Mode[self.kinds[self.at]]
-            self.at += 1
-            self.options()
+        mode = self.prefix()
         statement = (
             read_command(self, mode)
             or read_trigger_command(self, mode)
@@ -144,6 +154,7 @@ class Parser(ExpressionParser):
         rows = read_directives(self) if self.kinds[self.at] == "NAME" else None
         if self.kinds[self.at] == "USE" and self.at and self.values[0].upper() == "USING":
             self.error("Write USE before USING")
+        self.partial = False  # the parts of the query decide
         query = self._query()
         if self.kinds[self.at] == "NAME":
             read_memory_limit(self, "QUERY")
@@ -181,40 +192,14 @@ class Parser(ExpressionParser):
         if version is not None:
             self.asked = version
 
-    def use(self) -> None:
-        """Step over ``USE name``. The engine has one graph, which its caller has chosen.
-
-        :raises CypherSyntaxError: the clause names another database than the default one.
-        """
-        if not self.accept("USE"):
-            return
-        at = self.at
-        parts = [self.any_name("the name of a database")]
-        while self.accept("."):
-            parts.append(self.any_name("the name of a database"))
-        name = ".".join(parts)
-        if name.lower() == "graph.byname" and self.kinds[self.at] == "(":
-            self.error("USE graph.byName() needs a composite database: leave USE out here", at=at)
-        if name.lower() == "graph.byelementid" and self.accept("("):
-            self.climb(1)  # the statement stays in the database of its session
-            self.expect(")")
-            return
-        if name.lower() not in _DATABASES:
-            place = locate(self.tokens.text, self.starts[at])
-            raise CypherSyntaxError(
-                f"The database '{name}' cannot be reached from here. USE must begin a query that a "
-                f"client sends {place}",
-                detail="DatabaseNotFound",
-                code=_DATABASE_NOT_FOUND,
-            )
-
     # ------------------------------------------------------------------ queries
 
     def query(self) -> Query:
         """Read a subquery, which does not see the columns before an enclosing NEXT."""
-        around, self._given = self._given, ()
+        around = self._given, self.partial  # without USE, it has the enclosing query's database
+        self._given = ()
         query = self._query()
-        self._given = around
+        self._given, self.partial = around
         return query
 
     def _query(self) -> Query:
@@ -237,8 +222,9 @@ class Parser(ExpressionParser):
         return query
 
     def _union(self) -> Query:
-        if self.accept("WHEN"):
-            return self._conditional()
+        read_use(self)
+        if self.kinds[self.at] == "WHEN":
+            return self._union_part(may_choose=True)
         first = self._union_part()
         if self.kinds[self.at] != "UNION":
             return first
@@ -252,9 +238,19 @@ class Parser(ExpressionParser):
         parts = [part_of(query, self._given, self.starts[self.at]) for query in queries]
         return Query(tuple(parts), tuple(union_all))
 
-    def _union_part(self) -> Query:
+    def _union_part(self, *, may_choose: bool = False) -> Query:
         """Read one part of a UNION: clauses, or ``{ query }`` with a UNION of its own."""
-        return self._in_braces() if self.accept("{") else Query((self._single_query(),), ())
+        read_use(self)
+        has_use, partial, self.after_use = self.after_use, self.partial, False
+        if self.accept("{"):
+            query = self._in_braces()
+        else:
+            chooses = may_choose and self.accept("WHEN")
+            query = self._conditional() if chooses else Query((self._single_query(),), ())
+            self.partial = True
+        if has_use:
+            self.partial = partial
+        return query
 
     def _conditional(self) -> Query:
         """Read the rest of ``WHEN predicate THEN query ... ELSE query`` after the first WHEN."""
@@ -279,7 +275,6 @@ class Parser(ExpressionParser):
         return query
 
     def _single_query(self) -> SingleQuery:
-        self.use()
         around = self.place
         clauses: list[Clause] = []
         while (clause := self.clause()) is not None:

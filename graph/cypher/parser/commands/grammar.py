@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from rayft.graph.cypher.parser.clauses.use import read_use
 from rayft.graph.cypher.parser.commands.branches import BRANCH_FORMS
 from rayft.graph.cypher.parser.commands.current_database import CURRENT_DATABASE_FORMS
 from rayft.graph.cypher.parser.commands.databases import DATABASE_FORMS
@@ -52,7 +53,6 @@ _FORMS: Final[dict[Keywords, Form | None]] = {
 }
 _FORMS["SHOW", "USER", "DEFINED"] = None  # FUNCTIONS, which the engine shows
 _FIRST_WORDS: Final = frozenset(words[0] for words in _FORMS)
-_DATABASES: Final = ("neo4j", "memgraph", "system")
 # Enough for the longest form, and for CALL and a name of four parts, with a token behind each.
 _WORDS_MAX: Final = 10
 
@@ -71,13 +71,11 @@ def read_command(parser: Parser, mode: Mode) -> Command | None:
     """Read a command if one is next."""
     begin, tokens = parser.at, parser.tokens
     while parser.accept(";"):
-        pass
+        read_use(parser)
+        parser.partial = not parser.after_use
     if word_at(tokens, parser.at) not in _FIRST_WORDS:
         parser.at = begin
         return None
-    # Gateways take USE out. Those of earlier releases do not, and know these names.
-    if parser.kinds[parser.at] == "USE" and parser.values[parser.at + 1].lower() in _DATABASES:
-        parser.at += 2
     keywords = _keywords([word_at(tokens, parser.at + n) for n in range(_WORDS_MAX)])
     command = _read(parser, keywords, mode) if keywords else None
     if command is None:

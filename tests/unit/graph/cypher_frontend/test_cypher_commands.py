@@ -140,7 +140,7 @@ PREFIXES = [
     ("CYPHER planner=cost CYPHER 25 ", "25"),
     ("; ", ""),
     ("USE neo4j ", ""),
-    ("CYPHER 5 USE `system` ", "5"),
+    ("CYPHER 5 USE `memgraph` ", "5"),
 ]
 
 

@@ -37,6 +37,12 @@ from rayft.graph.cypher.parser.parser import parse
         ("WHEN true THEN «USE abc» RETURN 1 AS x ELSE RETURN 2 AS x", "abc", True),
         ("«USE abc» CREATE INDEX FOR (n:A) ON (n.x)", "abc", False),
         ("«USE system» SHOW USERS", "system", False),
+        ("; «USE system» SHOW USERS", "system", False),
+        ("«USE abc» EXPLAIN RETURN 1 AS x UNION RETURN 2 AS x", "abc", True),
+        ("«USE abc» { RETURN 1 AS x UNION RETURN 2 AS x }", "abc", False),
+        ("«USE abc» WHEN true THEN RETURN 1 AS next ELSE RETURN 2 AS next", "abc", False),
+        ("«USE abc» MATCH (next) WHERE next.a OR 1 < next RETURN next", "abc", False),
+        ("«USE abc» RETURN 1 AS x NEXT FILTER x > 0 RETURN x", "abc", True),
     ],
 )
 def test_clauses_are_found_and_blanked(marked: str, names: str, partial: bool) -> None:
@@ -45,6 +51,11 @@ def test_clauses_are_found_and_blanked(marked: str, names: str, partial: bool) -
     assert (found.names, found.partial) == (tuple(names.split()), partial)
     assert found.text == re.sub("«([^»]*)»", lambda clause: re.sub(".", " ", clause[1]), marked)
     parse(found.text)
+
+
+def test_a_wrong_statement_goes_to_its_database_which_reports_the_mistake() -> None:
+    found = find_use_clauses("USE abc CALL { RETURN 1 UNION RETURN ( } RETURN 1")
+    assert found is not None and (found.names, found.partial) == (("abc",), False)
 
 
 def test_an_escaped_letter_hides_no_clause() -> None:

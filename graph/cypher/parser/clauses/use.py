@@ -1,0 +1,54 @@
+"""The clause ``USE name``, which may begin a statement or any query inside it.
+
+The engine has one graph, and refuses a clause that names another database than the default one. A
+gateway must know the database before the statement leaves, so it has the clauses collected.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from rayft.graph.cypher.parser.lexer import ANY_NAMES, locate
+from rayft.graph.errors import CypherSyntaxError
+
+if TYPE_CHECKING:
+    from rayft.graph.cypher.parser.parser import Parser
+
+__all__ = ["read_use"]
+
+_DEFAULT_NAMES: Final = ("neo4j", "memgraph")
+
+
+def read_use(parser: Parser) -> None:
+    """Read ``USE name`` if that is next, and not Memgraph's command USE DATABASE.
+
+    :raises CypherSyntaxError: the clause is not collected, and names another database.
+    """
+    begin, at = parser.at, parser.at + 1
+    if parser.kinds[begin] != "USE" or _is_command(parser, at):
+        return
+    parser.at = at
+    parts = [parser.any_name("the name of a database")]
+    while parser.accept("."):
+        parts.append(parser.any_name("the name of a database"))
+    name, following = ".".join(parts), parser.kinds[parser.at]
+    if name.lower() == "graph.byname" and following == "(":
+        parser.error("USE graph.byName() needs a composite database: leave USE out here", at=at)
+    if name.lower() == "graph.byelementid" and parser.accept("("):
+        parser.climb(1)  # the statement stays in the database of its session
+        parser.expect(")")
+    elif parser.uses is not None and (following == "{" or following in ANY_NAMES):
+        parser.uses[parser.starts[begin], parser.ends[parser.at - 1]] = name.lower()
+        parser.after_use = True
+    elif name.lower() not in _DEFAULT_NAMES:
+        raise CypherSyntaxError(
+            f"The database '{name}' cannot be reached from here. USE must begin a query that a "
+            f"client sends {locate(parser.tokens.text, parser.starts[at])}",
+            detail="DatabaseNotFound",
+            code="Neo.ClientError.Database.DatabaseNotFound",
+        )
+
+
+def _is_command(parser: Parser, at: int) -> bool:
+    word = parser.tokens.text[parser.starts[at] : parser.ends[at]]
+    return word.upper() == "DATABASE" and parser.kinds[at + 1] != "."
