@@ -16,7 +16,7 @@ import click
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Address, Failed, cluster_option, connected, new_driver
-from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.cli.subcommand import interrupts_unmasked, run_subcommand
 from rayft.actors.database.databases.standby_reports import Lag
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.remote_directory import listed
@@ -139,8 +139,9 @@ def _keep_following(source: str, address: str, only: str, replace: bool, confirm
     with new_driver(source) as followed, new_driver(address) as target:
         standby = StandbyCluster(followed, source, target, only)
         try:
-            for progress in standby.run(replace=replace, report=lag.say, confirmed=confirmed):
-                lag.show(progress)
+            with interrupts_unmasked():
+                for progress in standby.run(replace=replace, report=lag.say, confirmed=confirmed):
+                    lag.show(progress)
         except KeyboardInterrupt:
             _briefly(lambda: standby.note_trouble("the command was stopped"))
             lag.say("stopped")

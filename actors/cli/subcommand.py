@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 
 import click
 
 from rayft.actors.launch.help_page import program_name
 
-__all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "run_subcommand"]
+__all__ = ["COMMAND_NAMES", "NOT_DONE_STATUS", "PROGRAM", "interrupts_unmasked", "run_subcommand"]
 
 COMMAND_NAMES = ("memgraph_ha", "rayft")  # pyproject.toml installs the command under both
 # How one command starts another. With -P, no file of the working directory is taken for a module.
@@ -50,6 +50,18 @@ def run_subcommand(
     return status
 
 
+@contextmanager
+def interrupts_unmasked() -> Iterator[None]:
+    """Raise an interrupt again if the driver has failed while it cleaned up after that."""
+    try:
+        yield
+    except BufferError as error:  # the interrupted read still holds a view of its buffer
+        cause: BaseException | None = error
+        while cause is not None and not isinstance(cause, KeyboardInterrupt):
+            cause = cause.__context__
+        raise cause or error from None
+
+
 def _drop_output() -> None:
     """Point stdout at the null device, so that Python's last flush does not complain."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
@@ -58,9 +70,12 @@ def _drop_output() -> None:
 def _run(command: click.Command, name: str, arguments: Sequence[str], aborted: str) -> int:
     name = name.replace("memgraph_ha", program_name())
     try:
-        with command.make_context(
-            name, list(arguments), help_option_names=["-h", "--help"]
-        ) as context:
+        with (
+            command.make_context(
+                name, list(arguments), help_option_names=["-h", "--help"]
+            ) as context,
+            interrupts_unmasked(),
+        ):
             command.invoke(context)
     except click.exceptions.Exit as end:
         return int(end.exit_code)

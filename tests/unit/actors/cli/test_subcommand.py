@@ -54,10 +54,17 @@ def test_a_server_of_an_older_version_cannot_read_the_statement(
         assert "runs an older version" in capsys.readouterr().err
 
 
-def test_ctrl_c_ends_a_command_without_a_traceback(capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("amid_a_read", [False, True])
+def test_ctrl_c_ends_a_command_without_a_traceback(
+    capsys: pytest.CaptureFixture[str], amid_a_read: bool
+) -> None:
     @click.command()
     def command() -> None:
-        raise KeyboardInterrupt
+        view = memoryview(buffer := bytearray(2))
+        try:
+            raise KeyboardInterrupt(view)
+        finally:
+            buffer += bytes(amid_a_read)  # as the driver does when its session is closed
 
     assert run_subcommand(command, "command", [], aborted="Nothing was done.") == 130
     assert capsys.readouterr().err.strip() == "Nothing was done."
