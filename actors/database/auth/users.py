@@ -44,6 +44,7 @@ __all__ = [
     "UserChange",
     "Users",
     "name_problem",
+    "unique_text",
     "user_id",
 ]
 
@@ -57,6 +58,7 @@ NAME_CHARS_MAX = 64
 _PERMISSIONS_MAX = 20_000
 # An id is the user's first name, this character, which no name has, and what makes it unique.
 _ID_SEPARATOR = "\x1f"
+_CLUSTER_CHARS = 8  # of the cluster's id, with which the unique part of a user's id begins
 _OF_TOKEN = "token"  # noqa: S105  # the end of an id
 
 
@@ -184,6 +186,16 @@ class Users:
         is_dropped = unique != _OF_TOKEN if unique else name in self.retired
         return f"{name} (dropped)" if is_dropped else name
 
+    def acting_for(self, identity: str, cluster_id: str) -> User | None:
+        """The user whose rights a trigger of ``identity`` has in this cluster.
+
+        A backup or a standby brings the triggers of another cluster's users, and those go by their
+        names. A user whom this cluster has dropped has no successor.
+        """
+        name, _, unique = identity.partition(_ID_SEPARATOR)
+        is_own = unique.startswith(cluster_id[:_CLUSTER_CHARS]) if unique else name in self.retired
+        return self._by_identity.get(identity) or (None if is_own else self.named(name))
+
     @cached_property
     def _by_identity(self) -> Mapping[str, User]:
         return {user.identity: user for user in self}
@@ -280,6 +292,11 @@ class Users:
 
 def _role_of(record: Mapping[str, Any]) -> Role:
     return Role(decode_privileges(record["privileges"]), map(str, record.get("former_names", ())))
+
+
+def unique_text(cluster_id: str, random_text: str) -> str:
+    """The unique part of a new user's id. It shows which cluster has created the user."""
+    return cluster_id[:_CLUSTER_CHARS] + random_text
 
 
 def user_id(name: str, unique: str) -> str:

@@ -461,6 +461,7 @@ class Databases:
     engines: Callable[[int], Engine]  # by default language; ``Executor.set_functions`` sets it
 
     def __init__(self) -> None:
+        self.cluster_id = ""  # empty until the log has named the cluster
         self.directory = Directory()
         self.system = Database(SYSTEM, self)  # always empty
         self._by_number = {FIRST.number: Database(FIRST, self)}

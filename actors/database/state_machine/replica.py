@@ -107,7 +107,6 @@ class Replica:
         self.pasts = self.databases.pasts
         self.applied_index = 0
         self.applied_term = 0
-        self.cluster_id = ""
         self.membership = b""  # of the last CONFIG entry that was applied, as it stood there
         self.outcomes = OutcomeTable()
         self.soft_state = SoftState(Role.FOLLOWER, 0, 0)  # who leads, as far as is known here
@@ -132,6 +131,14 @@ class Replica:
         self._gathered = Gathered()
         self._time_ms = 0  # when the command that is being applied was proposed
         self._command_after = 0  # the index before its first entry
+
+    @property
+    def cluster_id(self) -> str:
+        return self.databases.cluster_id
+
+    @cluster_id.setter
+    def cluster_id(self, cluster_id: str) -> None:
+        self.databases.cluster_id = cluster_id
 
     # ----------------------------------------------------------------- reading
 

@@ -12,7 +12,7 @@ from typing import Any
 from rayft.actors.base import formats
 from rayft.actors.database.auth.roles import PUBLIC, encode_privileges
 from rayft.actors.database.auth.user_changes import OwnPassword, change_from, decide, privileges_for
-from rayft.actors.database.auth.users import User, Users
+from rayft.actors.database.auth.users import User, Users, unique_text
 from rayft.actors.database.databases.directory import Directory
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.rights import Guard
@@ -53,7 +53,8 @@ def users_change(
     for action in privileges_for(change):
         guard.require(request, action)
     asker, has_ids = users.logged_in(request.login), replica.format >= formats.IDENTITIES
-    decided = decide(change, users, replica.databases.directory, asker, unique if has_ids else "")
+    unique = unique_text(replica.cluster_id, unique) if has_ids else ""
+    decided = decide(change, users, replica.databases.directory, asker, unique)
     if decided is None:
         return None
     if any(role.former_names for role in decided.roles):

@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from tests.life.life import Life, check, require, step
-from tests.life.site import PASSWORD
 from tests.life.steps.data import note_state
 
-_CREATOR = "grace"
 # The first one runs for every new node. The second one fires as often, but writes only for the
 # nodes of ``fire_triggers``, since the model does not know when it has run.
 _TRIGGERS = {
@@ -30,13 +28,8 @@ def triggers_have_run_once(life: Life) -> None:
 @step(2)
 def create_triggers(life: Life) -> None:
     name, database = life.choose(p for p in life.model.databases.items() if not p[1].has_triggers)
-    # After a total loss, the new cluster's first administrator is not the old one of that name.
-    life.run(f"CREATE USER {_CREATOR} IF NOT EXISTS SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
-    life.run(f"GRANT ROLE admin TO {_CREATOR}")
-    life.story.append(f"    {name}: {_CREATOR} creates the triggers")
-    with life.site.driver_of(_CREATOR).session(database=name) as session:
-        for trigger, definition in _TRIGGERS.items():
-            session.run(f"CREATE TRIGGER {trigger} {definition}").consume()
+    for trigger, definition in _TRIGGERS.items():
+        life.run(f"CREATE TRIGGER {trigger} {definition}", name)
     database.has_triggers = True
 
 

@@ -275,11 +275,11 @@ class Firer:
             return Begin(login=NOBODY, token_user=TokenUser(identity, token_roles))
         if not identity or not users:  # a cluster without users has no rights to keep apart
             return Begin()
-        user = users.named(name := users.name_of(identity))
-        if user is None or user.identity != identity or user.suspended:
+        user = users.acting_for(identity, self._executor.databases.cluster_id)
+        if user is None or user.suspended:
             raise GraphError(
-                f"It runs with the rights of '{name}', who is suspended or no user of this "
-                "cluster. Drop the trigger, and create it again as another user.",
+                f"It runs with the rights of '{users.name_of(identity)}', who is suspended or no "
+                "user of this cluster. Drop the trigger, and create it again as another user.",
                 code=codes.FORBIDDEN,
             )
         return Begin(impersonated=user.name)

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError, Forbidden, TransientError
 
 import rayft
@@ -124,6 +123,8 @@ def test_an_owner_hears_nothing_of_what_has_been_hidden_since(db: Tenant) -> Non
     db.run("MATCH (n) SET n.a = 0, n.pin = 0")
     assert db.run("MATCH (l:Log) RETURN l.key, l.old") == [["a", 2]]
     db.site.run(f"DROP USER {owner}")
+    db.site.run(f"CREATE USER {owner} SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
+    db.site.run(f"GRANT ROLE admin TO {owner}")  # who is another user
     with pytest.raises(ClientError, match="create it again as another user"):
         db.run("CREATE ()")
     db.run("DROP TRIGGER t", "CREATE ()")
@@ -293,12 +294,9 @@ def test_a_read_only_database_keeps_its_backlog(
 
 def test_a_standby_runs_no_trigger_until_it_takes_over(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(standby_cluster, "POLL_SECONDS", 0.0)
-    with (
-        BoltCluster(1) as first,
-        BoltCluster(1) as second,
-        first.driver() as source,
-        second.driver() as target,
-    ):
+    monkeypatch.setattr(passwords, "_LOG_N", 4)
+    with Site(1) as first, Site(1) as second:  # each has its own administrator of the same name
+        source, target = first.driver_of(), second.driver_of()
 
         def catch_up() -> list[int]:
             rounds = StandbyCluster(source, "there", target).run(replace=False, report=[].append)
