@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.effects import reads_structure
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,
@@ -295,6 +296,8 @@ def _fast_way(
     properties = tuple(new.properties for new in made if new.properties is not None)
     maps = [each for each in properties if isinstance(each, MapLiteral)]
     if not way or len(maps) < len(properties):
+        return ""
+    if created.relationships and reads_structure(properties):  # such as the degree of an end
         return ""
     if way == "neighbour":
         is_named = created.nodes[0].names or created.relationships[0].name is not None

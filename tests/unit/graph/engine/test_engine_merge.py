@@ -40,6 +40,7 @@ def _way(graph: Graph, text: str) -> str:
         ("MATCH (a:A) MERGE (a)-[r:T {x: 1}]->(b:B) ON CREATE SET r += {x: 2}", ""),
         ("MATCH (a:A) MERGE (a)-[r:T {x: 1}]->(b:B) ON MATCH SET r.x = 2", ""),
         ("MATCH (a:A) MERGE (a)-[:T]->(b:A {x: a.y}) ON MATCH SET b.y = 2", ""),
+        ("MATCH (a:A) MERGE (a)-[:T]->(:B {place: degree(a)})", ""),
         ("MERGE (a:A)-[:T]->(b:B)", ""),
     ],
 )
