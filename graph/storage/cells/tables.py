@@ -134,13 +134,6 @@ class CellTable(Generic[Dense]):
         all_rows, all_names = map(np.concatenate, zip(*parts, strict=True))
         return all_rows, all_names
 
-    def name_lists(self, ids: IntArray, texts: Sequence[str]) -> list[list[str]]:
-        """The names of each entity in the order of the catalog, which has their ``texts``."""
-        rows, names = self.held(ids)
-        order, spans = by_row(rows, names, len(ids))
-        listed = list(texts_of(names[order], texts))
-        return [listed[start:stop] for start, stop in spans]
-
     def as_array(self, name: int) -> Dense:
         """An array with all cells of a name, as older formats have it. It is not to be changed."""
         array = self.arrays.get(name)
