@@ -5,7 +5,7 @@
 Whatever is lost on the way, a read included, is asked for again when its deadline has passed. The
 follower's reply says where to go on, so a transfer resumes where it was, and begins anew where
 the follower lost it. A snapshot superseded during the transfer is finished if the server still
-has it; else the newest one begins at offset 0.
+has it, and the follower need not begin anew; else the newest one begins at offset 0.
 """
 
 from __future__ import annotations
@@ -111,7 +111,7 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
     found = _transfer(state, message.sender)
     if found is None:
         return
-    _, transfer = found
+    progress, transfer = found
     if transfer.mark != SnapshotMark(message.index, message.snapshot_term):
         return
     if message.offset > max(transfer.total, 0):
@@ -119,6 +119,9 @@ def handle_snapshot_reply(state: State, message: SnapshotReply) -> None:
         return
     if message.offset == transfer.offset:
         # The chunk under way began there: an old answer, or a follower that is not ready.
+        return
+    if message.offset == 0 and transfer.mark < state.log.snapshot:
+        progress.become_snapshot(state.log.snapshot)  # the follower may have refused the old one
         return
     transfer.offset = message.offset
     transfer.busy = transfer.complete

@@ -72,6 +72,11 @@ def parity_is_not_used(patch: MonkeyPatch) -> None:
     patch.setattr(BlockDirectory, "correct", lambda *_: None)
 
 
+@mutation("create_database await_the_last_good_copy")
+def log_is_cut_despite_damage(patch: MonkeyPatch) -> None:
+    patch.setattr(Repairer, "holds_log", lambda _: False)
+
+
 @mutation("damage_all_manifests")
 def manifest_has_no_spare(patch: MonkeyPatch) -> None:
     patch.setattr(Spares, "renew", lambda *_: None)

@@ -43,6 +43,8 @@ class Damage:
         self.on_rot: Callable[[str], None] = lambda _: None
         # Whether this server must not take a checkpoint that lacks a database or a block.
         self.may_have_last_copy: Callable[[], bool] = lambda: False
+        # Whether the whole log is needed, to bring the good copy of another server up to date.
+        self.holds_log: Callable[[], bool] = lambda: False
         self.missing: dict[bytes, str] = {}  # those without a good copy, with what is wrong
         self.lost: set[bytes] = set()  # those of them that a repair has failed for
         self.copies: dict[bytes, bytes | memoryview] = {}  # that no checkpoint has written yet

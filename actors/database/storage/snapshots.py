@@ -326,7 +326,12 @@ class SnapshotStore:
             return name
 
     def lent(self) -> int | None:
-        """Index of the oldest snapshot that is being sent, if any."""
+        """Index of the oldest snapshot that is being sent, if any. The log behind it is kept.
+
+        It is 0 while a repair may need the whole log, unless disk space is being freed.
+        """
+        if self.blocks.damage.holds_log() and not self.blocks.frees_space:
+            return 0
         with self._lock:
             return min((mark_of(name)[0] for name in self._lent()), default=None)
 
@@ -344,7 +349,12 @@ class SnapshotStore:
                 outgoing = self._outgoing[name] = Outgoing(self._verified_file(name), checkpoint)
         if outgoing is None:
             return self._disk.read(self._path(name), offset, size)
-        return outgoing.read(offset, size, self.blocks.damage.lost)
+        try:
+            return outgoing.read(offset, size, self.blocks.damage.lost)
+        except CorruptionError:
+            if name < self.blocks.named_base()[0]:  # a repair mends only the newest one
+                self.remove(name)
+            raise
 
     def _verified_file(self, name: str) -> bytes:
         with suppress(CorruptionError):

@@ -118,13 +118,7 @@ class WriteAheadLog:
     def open(self) -> Recovered:
         """Read everything, cut a torn tail, and make ready to append. What it found is durable."""
         self._disk.make_directory(self._directory)
-        recovered = Recovered()
-        names = [n for n in self._disk.names(self._directory) if n.endswith(".wal")]
-        sound = b""
-        for position, name in enumerate(names):
-            self._expect_segment(name)
-            self._segments.append(_Segment(name))
-            sound = self._read_segment(name, recovered, last=position == len(names) - 1)
+        recovered, sound = self._read_segments()
         self._hard_state = recovered.hard_state
         self._committed = recovered.committed
         if not self._segments:
@@ -133,6 +127,14 @@ class WriteAheadLog:
             self._disk.replace(self._path(self._segments[-1].name), sound)
             self._reopen_segment()
         return recovered
+
+    @classmethod
+    def stored_entries(cls, disk: Disk) -> list[Entry]:
+        """Read the entries of a log that another thread may be writing, and change nothing.
+
+        Raises ``FileNotFoundError`` if a segment is removed meanwhile.
+        """
+        return cls(disk)._read_segments()[0].entries
 
     def follow(self, snapshot: SnapshotMark, recovered: Recovered) -> None:
         """Make the log go on after ``snapshot``, from which the server starts, if it does not yet.
@@ -269,6 +271,16 @@ class WriteAheadLog:
         self._unsynced = 0
 
     # ----------------------------------------------------------------- reading
+
+    def _read_segments(self) -> tuple[Recovered, bytes]:
+        """Return all that the log holds, and the undamaged part of its last segment."""
+        recovered, sound = Recovered(), b""
+        names = [n for n in self._disk.names(self._directory) if n.endswith(".wal")]
+        for position, name in enumerate(names):
+            self._expect_segment(name)
+            self._segments.append(_Segment(name))
+            sound = self._read_segment(name, recovered, last=position == len(names) - 1)
+        return recovered, sound
 
     def _expect_segment(self, name: str) -> None:
         """Raise an error unless a segment's name shows that it follows the last frame read."""

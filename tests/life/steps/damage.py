@@ -93,6 +93,31 @@ def damage_all_manifests(life: Life) -> None:
 
 
 @step(1)
+def await_the_last_good_copy(life: Life) -> None:
+    """Two servers lose a database, and go on for some checkpoints before the third is back."""
+    site, names = life.site, list(life.model.databases)
+    require(len(site.running) == 3 and len(names) > 1)
+    name, other = life.rng.sample(names, 2)
+    site.checkpoint(*site.running)
+    site.kill(life.choose(site.running))
+    site.skip(1.5)
+    create_in(life, name)
+    site.checkpoint(*(damaged := site.running))
+    for server in map(site.cluster.servers.__getitem__, damaged):
+        site.kill(server.id)
+        flip(server, places_of(server, name, whole=False)[0], life.rng)
+    site.start(*damaged)
+    for server in damaged:
+        scrub(site.cluster.servers[server])
+    site.until(lambda: "Start server" in str(site.status().problems), "a status that names it")
+    for _ in range(6):
+        create_in(life, other)
+    site.checkpoint(*damaged)
+    start_all(life)
+    _await_repair(life)
+
+
+@step(1)
 def lose_database_and_restore(life: Life) -> None:
     """No server has a good copy. Only that database is down, until its backup is restored."""
     site, databases = life.site, life.model.databases

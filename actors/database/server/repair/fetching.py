@@ -29,7 +29,7 @@ from rayft.actors.database.storage.uploaded_blocks import UPLOAD
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.base.blocks import Directory, block_name
 
-__all__ = ["Fetching", "PartialCopy"]
+__all__ = ["Fetching", "NoAnswer", "PartialCopy"]
 
 # A question is repeated at this interval, until its server counts as silent.
 REPEAT_SECONDS = 0.5
@@ -40,6 +40,10 @@ CHECKPOINT_SECONDS_MAX = 300.0
 _STEP_NAMES = 2_048
 
 _Answer = TypeVar("_Answer", BlocksFound, CheckpointOffered)
+
+
+class NoAnswer(GraphError):
+    """Another server is silent. So is one that is too far behind to take the wanted checkpoint."""
 
 
 class Fetching:
@@ -62,7 +66,7 @@ class Fetching:
         self._asked, began, sent_at = (peer, note.question), self._clock(), -inf
         while not (isinstance(answer := self._answer, kind) and answer.question == note.question):
             if self._clock() - began > SILENT_SECONDS:
-                raise GraphError(f"server {peer} does not answer")
+                raise NoAnswer(f"server {peer} does not answer")
             if self._clock() - sent_at >= REPEAT_SECONDS:
                 sent_at = self._clock()
                 self._send(peer, note)

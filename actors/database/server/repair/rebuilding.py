@@ -83,6 +83,16 @@ class Rebuilder:
         finally:
             self._pins.remove(after)
 
+    def recall(self, stored: Sequence[Entry]) -> int:
+        """Put older applied entries before the kept ones, and return the index before them."""
+        entries = self._entries
+        first = entries[0].index if entries else self._machine.replica.applied_index + 1
+        for entry in reversed(stored):
+            if entry.index == first - 1:
+                entries.appendleft(entry)
+                first -= 1
+        return first - 1
+
     def is_quiet(self, database: Database) -> bool:
         """Whether no write to a database is executed and not yet committed."""
         writer = self._machine.writer

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from math import inf
 from typing import NoReturn
 
 from rayft.actors.base import formats
+from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import owner_of
 from rayft.actors.database.rpc.peer_messages import SendNote
@@ -18,7 +19,7 @@ from rayft.actors.database.rpc.repair_messages import (
     DamageReport,
     RepairNote,
 )
-from rayft.actors.database.server.repair.fetching import Fetching, PartialCopy
+from rayft.actors.database.server.repair.fetching import Fetching, NoAnswer, PartialCopy
 from rayft.actors.database.server.repair.jobs import Job, Runner
 from rayft.actors.database.server.repair.lending import Lending
 from rayft.actors.database.server.repair.owners import owners_of
@@ -29,7 +30,8 @@ from rayft.actors.database.statements.administration import DAMAGE_NOTE
 from rayft.actors.database.storage.checkpoint import Checkpoint, StoredGraphs
 from rayft.actors.database.storage.damage import DamageError, UnderRepair
 from rayft.actors.database.storage.snapshots import SnapshotStore
-from rayft.actors.raft.messages import TransferLeadership
+from rayft.actors.database.storage.wal import WriteAheadLog
+from rayft.actors.raft.messages import Entry, TransferLeadership
 from rayft.graph.errors import CorruptionError, GraphError
 
 __all__ = ["Repairer"]
@@ -95,6 +97,7 @@ class Repairer:
         self._damage.may_have_last_copy = lambda: (
             machine.has_graph and machine.replica.applied_index > 0 and not self._lost
         )
+        self._damage.holds_log = self.holds_log
         self.restored()
 
     # ----------------------------------------------------------------- events
@@ -152,6 +155,10 @@ class Repairer:
         if is_needed:
             return waited < HOLD_SECONDS and not fresh <= self._replayed
         return waited < HOLD_SECONDS_MAX
+
+    def holds_log(self) -> bool:
+        """Whether the log must stay, since the last good copy may be on a server that lags."""
+        return bool(self._damaged() and self._members())
 
     def sweep(self) -> None:
         self._lending.sweep()
@@ -284,20 +291,32 @@ class Repairer:
         """Rebuild databases from another server's checkpoint, and return which were."""
         applied, host = self._machine.replica.applied_index, self._machine.host
         try:
-            with self._rebuilder.keeping(applied):
-                offered = yield from self._fetching.offer(peer, sorted(numbers), applied)
+            with ExitStack() as kept:
+                kept.enter_context(self._rebuilder.keeping(applied))
+                try:
+                    offered = yield from self._fetching.offer(peer, sorted(numbers), applied)
+                except NoAnswer:  # an older checkpoint will do, if the log on the disk reaches it
+                    stored = yield from self._runner.in_thread(partial(self._stored_log, applied))
+                    oldest = self._rebuilder.recall(stored)
+                    kept.enter_context(self._rebuilder.keeping(oldest))
+                    offered = yield from self._fetching.offer(peer, sorted(numbers), max(oldest, 1))
                 fetch, whole = partial(self._fetching.blocks, peer), set(offered.databases)
                 copy = PartialCopy(self._snapshots.blocks, fetch, self._runner, host.free_bytes)
                 checkpoint = yield from copy.run(offered.top, whole)
-                if (
-                    whole & checkpoint.catalog.suspended
-                ):  # it was repaired since; ask for a later one
+                if whole & checkpoint.catalog.suspended:  # repaired since, so a later one has it
                     self._machine.ask_for_entry(offered.index + 1)
                 return (yield from self._rebuild(checkpoint, offered.index, whole, whole))
         except GraphError as error:
             log.warning("a damaged database was not copied", server=peer, reason=error.message)
             self._machine.ask_for_entry(applied + (self._failures < ATTEMPTS))
             return set()
+
+    def _stored_log(self, last_index: int) -> list[Entry]:
+        try:
+            entries = WriteAheadLog.stored_entries(self._snapshots.disk)
+        except (RayftError, OSError) as error:
+            raise GraphError(f"the log cannot be read: {error}") from error
+        return [entry for entry in entries if entry.index <= last_index]
 
     def _rebuild(
         self, checkpoint: Checkpoint, index: int, needed: set[int], wanted: set[int]

@@ -23,7 +23,9 @@ from rayft.actors.database.server.repair.fetching import PartialCopy
 from rayft.actors.database.state_machine.log_commands import RestoredBranches
 from rayft.actors.database.storage import block_table
 from rayft.actors.database.storage.block_files import file_name
-from rayft.actors.database.storage.damage import raise_damage
+from rayft.actors.database.storage.checkpoint_transfer import Outgoing
+from rayft.actors.database.storage.damage import DamageError, raise_damage
+from rayft.actors.database.storage.snapshots import mark_of
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
 from tests.checkers.integrity import check_integrity
@@ -321,6 +323,38 @@ def test_a_new_server_gets_the_other_databases_of_a_damaged_one() -> None:
     assert new.machine.replica.databases.named("two").view().node_count == 650
 
 
+@pytest.mark.parametrize(("is_suspended", "restarts"), [(False, True), (True, False)])
+def test_a_last_good_copy_that_lags_is_brought_up_to_date(
+    is_suspended: bool, restarts: bool
+) -> None:
+    cluster = Cluster()
+    a, b, behind = cluster.all
+    behind.die()
+    cluster.add("one")
+    expected = digests(cluster.leader())["one"]
+    if not is_suspended:
+        cluster.checkpoint(a, b)
+    for server in (a, b):
+        server.die()
+        for place in places_of(server, "one"):
+            flip(server, place, Random(1))
+    for server in (a, b):
+        scrub(server.start())
+    cluster.await_loss(cluster.leader())
+    for _ in range(2):
+        for _ in range(12):
+            cluster.add("two")
+        cluster.checkpoint(a, b)
+        assert a.assembly.snapshots.base()[0] > behind.core.last_index + 10
+        for server in (a, b) if restarts else ():
+            scrub(server.start())
+            cluster.await_loss(server)
+    behind.start()
+    cluster.await_repair()
+    assert cluster.pass_time(20, lambda: digests(behind) == digests(a) == digests(b))
+    assert digests(a)["one"] == expected
+
+
 @pytest.mark.parametrize("is_suspended", [False, True])
 def test_a_server_that_is_behind_does_not_give_up_the_last_good_copy(is_suspended: bool) -> None:
     cluster = Cluster()
@@ -339,6 +373,21 @@ def test_a_server_that_is_behind_does_not_give_up_the_last_good_copy(is_suspende
     behind.start()
     cluster.pass_time(15)
     assert digests(behind)["one"] == expected
+
+
+def test_a_superseded_checkpoint_with_damage_is_not_sent_further(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    cluster = Cluster(1)
+    snapshots = cluster.leader().assembly.snapshots
+    old = snapshots.lend(2, 0, 0)
+    cluster.add("one")
+    cluster.checkpoint(*cluster.all)
+    monkeypatch.setattr(Outgoing, "read", lambda *_: raise_damage(b"", "injected"))
+    for name in (old, snapshots.newest()):
+        with pytest.raises(DamageError):
+            snapshots.chunk(name, 100, 100)
+    assert snapshots.lend(2, *mark_of(old)) == snapshots.newest() != old
 
 
 @pytest.mark.parametrize("size", [1, 3])
