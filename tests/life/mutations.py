@@ -254,6 +254,8 @@ def failure_without(name: str) -> str:
 
 if __name__ == "__main__":
     structlog.configure(processors=[], logger_factory=structlog.ReturnLoggerFactory())
-    failures = {name: failure_without(name) for name in sys.argv[1:] or MUTATIONS}
-    print(*(f"{name}: {text or 'NOT FOUND'}" for name, text in failures.items()), sep="\n")
+    failures = {}
+    for name in sys.argv[1:] or MUTATIONS:
+        failures[name] = failure_without(name)
+        print(f"{name}: {failures[name] or 'NOT FOUND'}", flush=True)
     sys.exit(not all(failures.values()))
