@@ -39,7 +39,7 @@ from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import DatabasesChanged
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.actors.database.state_machine.restore import Restorer
+from rayft.actors.database.state_machine.restoring.restorer import Restorer
 from rayft.actors.database.state_machine.user_registry import users_change
 from rayft.bolt.packer import Packer
 

@@ -10,7 +10,7 @@ A COMMAND entry's payload is, in a versioned binary form of our own::
     kind 4, digest agreed: index u64, digest 16 bytes: what a majority found as of that index
     kind 5, transactions of which some have names: count u32, per name (done u8, length u8, bytes);
                           then as kind 1
-    kind 6, part of a backup: restore 16 bytes, offset u64, bytes     (``restore.py``)
+    kind 6, part of a backup: restore 16 bytes, offset u64, bytes     (``restoring/restorer.py``)
     kind 7, backup ended:     restore 16 bytes, size u64, one transaction's id as in kind 1; what
                               was gathered is the graph from here on
     kind 8, backup dropped:   restore 16 bytes

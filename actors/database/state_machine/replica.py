@@ -62,7 +62,7 @@ from rayft.actors.database.state_machine.log_commands import (
     UsersChanged,
 )
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
-from rayft.actors.database.state_machine.restore_parts import RestoreParts
+from rayft.actors.database.state_machine.restoring.restore_parts import RestoreParts
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.roots import Roots, opened
 from rayft.actors.database.storage.snapshots import FORMATS, SnapshotMeta

@@ -40,7 +40,7 @@ from rayft.actors.database.state_machine.log_commands import DigestAsked
 from rayft.actors.database.state_machine.own_writes import OwnWrites
 from rayft.actors.database.state_machine.reading import Reading
 from rayft.actors.database.state_machine.replica import Replica, Speculation
-from rayft.actors.database.state_machine.restore import Restorer
+from rayft.actors.database.state_machine.restoring.restorer import Restorer
 from rayft.actors.database.state_machine.trigger_backlogs import TriggerBacklogs
 from rayft.actors.raft.messages import Entry, EntryKind, TransferLeadership
 from rayft.actors.raft.ready import RefusalReason, Role, SoftState

@@ -11,8 +11,8 @@ from little_cluster import LittleCluster
 from rayft.actors.base import limits
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Restore
-from rayft.actors.database.state_machine import restore, restore_parts
-from rayft.actors.database.state_machine.restore_parts import BLOCKS_MAGIC
+from rayft.actors.database.state_machine.restoring import restore_parts, restorer
+from rayft.actors.database.state_machine.restoring.restore_parts import BLOCKS_MAGIC
 from rayft.actors.database.storage.backup_file import LogPlace, write_graph
 from rayft.actors.database.storage.packed_blocks import BlockPacker
 from rayft.actors.tools.backup import upload
@@ -117,7 +117,7 @@ def test_the_files_of_a_lost_restore_are_freed(cluster: LittleCluster, graph: Ro
 def test_the_client_waits_for_checkpoints(
     cluster: LittleCluster, graph: Root, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(restore, "_HELD_BYTES_MAX", 0)
+    monkeypatch.setattr(restorer, "_HELD_BYTES_MAX", 0)
     monkeypatch.setattr(restore_parts, "CHECKPOINT_BYTES", 10**9)
     monkeypatch.setattr(upload, "PAUSE_SECONDS", 0)
     leader = cluster.leader()

@@ -14,14 +14,14 @@ from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Backup, Commit, Pull, Request, Restore
 from rayft.actors.database.state_machine import commands
-from rayft.actors.database.state_machine import restore as restore_module
 from rayft.actors.database.state_machine.log_commands import (
     RestorePart,
     decode,
     encode_restore,
     join,
 )
-from rayft.actors.database.state_machine.restore_parts import RestoreParts
+from rayft.actors.database.state_machine.restoring import restorer as restore_module
+from rayft.actors.database.state_machine.restoring.restore_parts import RestoreParts
 from rayft.actors.database.statements.restore_statements import BeginRestore, parse_restore
 from rayft.actors.database.storage.backup_file import (
     MAGIC,

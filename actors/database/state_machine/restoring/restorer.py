@@ -51,9 +51,12 @@ from rayft.actors.database.state_machine.log_commands import (
     RestorePart,
 )
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.actors.database.state_machine.restore_branches import decide_branches
-from rayft.actors.database.state_machine.restore_parts import BLOCKS_MAGIC, CHECKPOINT_BYTES
-from rayft.actors.database.state_machine.restore_state import StateSteps
+from rayft.actors.database.state_machine.restoring.restore_branches import decide_branches
+from rayft.actors.database.state_machine.restoring.restore_parts import (
+    BLOCKS_MAGIC,
+    CHECKPOINT_BYTES,
+)
+from rayft.actors.database.state_machine.restoring.restore_state import StateSteps
 from rayft.actors.database.statements.restore_statements import (
     BeginRestore,
     CancelRestore,

@@ -1,4 +1,4 @@
-"""Collects the parts of a backup that arrive through the log during a restore (``restore.py``).
+"""Collects the parts of a backup that arrive through the log during a restore (``restorer.py``).
 
 An upload is one of two things. An *image* is a backup file of one graph. It stays in memory until
 the restore ends, and no snapshot is taken meanwhile.
