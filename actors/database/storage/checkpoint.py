@@ -1,7 +1,8 @@
 """A checkpoint: the graphs of all databases at one log index, as blocks in mapped files.
 
-The blocks are one tree (``catalog.py``), and a table says where each one is (``block_table.py``).
-The *manifest* leads to both. It is the stream of a snapshot file (``snapshots.py``)::
+The blocks are one tree (``checkpoint_catalog.py``), and a table says where each one is
+(``block_table.py``). The *manifest* leads to both. It is the stream of a snapshot file
+(``snapshots.py``)::
 
     top      the name of the tree's top block
     settled  the place of the table's settled rows; in file 0 if there are none
@@ -28,7 +29,7 @@ from rayft.actors.database.storage.block_table import (
     decode_rows,
     encode_rows,
 )
-from rayft.actors.database.storage.catalog import Catalog
+from rayft.actors.database.storage.checkpoint_catalog import CheckpointCatalog
 from rayft.actors.database.storage.roots import StoredRoots
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.base.blocks import NAME_BYTES, Shared
@@ -112,8 +113,12 @@ class Checkpoint:
         return Settled() if place is None else Settled(place, self.files[place[1]].view(place))
 
     @cached_property
-    def catalog(self) -> Catalog:
-        return Catalog.read(self.manifest.top, self) if self.manifest.top else Catalog()
+    def catalog(self) -> CheckpointCatalog:
+        return (
+            CheckpointCatalog.read(self.manifest.top, self)
+            if self.manifest.top
+            else CheckpointCatalog()
+        )
 
     @property
     def size(self) -> int:

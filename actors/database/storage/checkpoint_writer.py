@@ -18,7 +18,6 @@ from rayft.actors.base.errors import NoDiskRoom
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import SYNC_BYTES, BlockWriter, MappedBlock, Place
 from rayft.actors.database.storage.block_table import Row
-from rayft.actors.database.storage.catalog import Catalog
 from rayft.actors.database.storage.checkpoint import (
     Checkpoint,
     Manifest,
@@ -26,6 +25,7 @@ from rayft.actors.database.storage.checkpoint import (
     StoredGraph,
     StoredGraphs,
 )
+from rayft.actors.database.storage.checkpoint_catalog import CheckpointCatalog
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.merging import blocks_to_move, files_to_empty
 from rayft.actors.database.storage.roots import ChangedRoots, Changes, Roots, StoredRoot, opened
@@ -115,7 +115,7 @@ class CheckpointWriter(MendingSink):
         base, table = self._base, self._table
         catalog, tops = base.catalog, dict[int, bytes | None]()
         if self._blocks.damage.missing:  # a damaged page of the catalog is written anew from memory
-            catalog, tops = Catalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
+            catalog, tops = CheckpointCatalog(), {n: catalog.top_of(n) for n in catalog.numbers()}
         for number, root in self._changes(roots).items():
             try:
                 tops[number] = None if root is None else self._top_of(root)

@@ -76,7 +76,7 @@ class SnapshotMeta:
     database: str = ""  # the UUID in element ids
     archived: Sequence[int] = (0, 0)  # ``log_commands.LogArchived``
     language: int = 5  # the default version of Cypher
-    # From format 6 on: the pages of the directory of databases (``catalog.py``), and the roles.
+    # From format 6 on: the pages of the directory (``checkpoint_catalog.py``), and the roles.
     databases: Sequence[Mapping[Any, Any]] = ()
     roles: Sequence[Mapping[str, Any]] = ()
 

@@ -23,8 +23,8 @@ from rayft.actors.database.server.repair.lending import NAMES_MAX
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.block_files import MappedBlock
 from rayft.actors.database.storage.block_table import BlockTable, Row
-from rayft.actors.database.storage.catalog import Catalog
 from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
+from rayft.actors.database.storage.checkpoint_catalog import CheckpointCatalog
 from rayft.actors.database.storage.uploaded_blocks import UPLOAD
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.storage.base.blocks import Directory, block_name
@@ -140,7 +140,10 @@ class PartialCopy:
             yield from self._get([top])
             pages = Directory(self, top)
             yield from self._get([*pages.directories, *pages.leaves])
-            owners, graphs = {*databases, UPLOAD}, Catalog.read(top, self).graph_pages.values()
+            owners, graphs = (
+                {*databases, UPLOAD},
+                CheckpointCatalog.read(top, self).graph_pages.values(),
+            )
             tops = [one for page in graphs for n, one in page.tops.items() if owner_of(n) in owners]
             yield from self._get_trees(tops)
             fetched = self._draft.file.finish()

@@ -19,7 +19,7 @@ from msgspec import json
 
 from rayft.graph.storage.base.blocks import Directory, Listing, Sink, Source, put
 
-__all__ = ["Catalog"]
+__all__ = ["CheckpointCatalog"]
 
 _NUMBERS_PER_PAGE = 128
 _NUMBER = struct.Struct("<q")
@@ -36,7 +36,7 @@ class _DatabasePage(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class Catalog:
+class CheckpointCatalog:
     """The top block of a checkpoint, with its pages."""
 
     top: bytes = b""
@@ -44,7 +44,7 @@ class Catalog:
     database_pages: Sequence[_DatabasePage] = ()
 
     @staticmethod
-    def read(top: bytes, source: Source) -> Catalog:
+    def read(top: bytes, source: Source) -> CheckpointCatalog:
         """Read the top and all pages. Raises ``CorruptionError``."""
         directory, graph_pages, database_pages = Directory(source, top), {}, []
         while directory.directories:
@@ -55,7 +55,7 @@ class Catalog:
         while directory.leaves:
             block = directory.next_block()
             database_pages.append(_DatabasePage(block.name, json.decode(block.read())))
-        return Catalog(top, graph_pages, database_pages)
+        return CheckpointCatalog(top, graph_pages, database_pages)
 
     def numbers(self) -> Iterator[int]:
         """The numbers of all graphs."""
@@ -74,7 +74,7 @@ class Catalog:
 
     def changed(
         self, tops: Mapping[int, bytes | None], databases: Iterable[Mapping[Any, Any]], sink: Sink
-    ) -> Catalog:
+    ) -> CheckpointCatalog:
         """The catalog that follows this one. ``sink`` has this one's blocks, and gets the others.
 
         Args:
@@ -91,7 +91,7 @@ class Catalog:
         top = Listing()
         top.directories = [graph_pages[key].name for key in sorted(graph_pages)]
         top.leaves = [page.name for page in database_pages]
-        return Catalog(top.put(sink), graph_pages, database_pages)
+        return CheckpointCatalog(top.put(sink), graph_pages, database_pages)
 
     def _changed_graph_pages(
         self, tops: Mapping[int, bytes | None], sink: Sink
