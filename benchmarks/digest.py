@@ -4,7 +4,7 @@ Run from the repository: ``python benchmarks/digest.py``. No cluster, one thread
 100,000 nodes with four properties and 500,000 relationships with one. Between two digests a
 thousand entries are applied, each of them a transaction that sets two properties of a node drawn at
 random and creates one node, so nearly every chunk changes: the dearest case for chunks. A digest is
-taken in a reader thread, from a root that costs nothing to keep, so this is throughput and not
+taken in a query thread, from a root that costs nothing to keep, so this is throughput and not
 latency.
 """
 

@@ -170,12 +170,12 @@ BOOKMARK_SECONDS_MAX = 30.0
 QUERY_BYTES_MAX = 1 * 2**30
 # A larger request is not parsed and decoded in the short lane (``execution/scheduler.py``).
 SHORT_REQUEST_BYTES_MAX = 16 * 1024
-# For so long a statement in a reader thread keeps others waiting (``execution/reader_pool.py``).
+# For so long a statement in a query thread keeps others waiting (``execution/query_threads.py``).
 TURN_SECONDS = 0.005
 # Statements that have outlasted their first turn. Each holds a thread; further ones are refused.
 LONG_STATEMENTS_MAX = 200
-# Reader threads besides theirs, for statements that have just begun.
-SPARE_READER_THREADS = 56
+# Query threads besides theirs, for statements that have just begun.
+SPARE_QUERY_THREADS = 56
 # Graph algorithms that run beside a server at one time, each in a process of its own.
 ALGORITHM_TASKS_MAX = 2
 # Looks at a node or relationship up to which an algorithm runs in the server's own process: some
@@ -233,7 +233,7 @@ ADMINISTRATION_SECONDS_MAX = 60.0
 # A graph is reopened after large work if it has used so many new ids (``server/adoption.py``).
 REOPENED_IDS_MIN = 200_000
 # The servers compare their graphs when so many entries and seconds have passed since the last
-# time: 1,000 entries cost some 20 ms of a reader thread (benchmarks/digest.py).
+# time: 1,000 entries cost some 20 ms of a query thread (benchmarks/digest.py).
 DIGEST_ENTRIES = 1_000
 DIGEST_SECONDS = 10.0
 # Written databases in one comparison; the others are in the next ones.

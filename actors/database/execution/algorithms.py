@@ -6,10 +6,10 @@ interpreter from beginning to end: connected components of two million relations
 out. So a job with much to do becomes a Ray task on the same host: its arrays go to shared memory
 once, the task reads them where they are, and its result comes back in the same way.
 
-    reader thread    put the job, start the task, wait; look at deadline and cancellation meanwhile
+    query thread    put the job, start the task, wait; look at deadline and cancellation meanwhile
     task             run the job in a thread of lower priority than the servers have
 
-The task writes its progress into a temporary file of eight bytes, which the reader thread reads.
+The task writes its progress into a temporary file of eight bytes, which the query thread reads.
 
 A statement that is stopped ends the task's process: nothing else would interrupt a loop in C. Small
 jobs run where they are, as a task costs some 10 ms, and a second when Ray must start a process

@@ -100,7 +100,7 @@ class Backups:
     def begin(
         self, context: RequestContext, place: LogPlace, log_format: int, past: Root | None = None
     ) -> None:
-        """Take the committed graphs, or one's ``past`` state, and have a reader thread answer.
+        """Take the committed graphs, or one's ``past`` state, and have a query thread answer.
 
         This runs in the state machine's thread, at the log position ``place``.
         """

@@ -14,7 +14,7 @@ from rayft.actors.database.databases.positions import Position
 from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
-from rayft.actors.database.execution.reader_pool import checkpoint
+from rayft.actors.database.execution.query_threads import checkpoint
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.actors.database.statements.transaction_rows import transaction_name

@@ -2,7 +2,7 @@
 
 A transaction reads one view of its database. Its writes stay its own until COMMIT hands them to the
 state machine's writer. Every statement takes the same way (``_run``): it is tried in the short
-lane, and moves to a reader thread if the engine finds that it is not small. A server that may have
+lane, and moves to a query thread if the engine finds that it is not small. A server that may have
 reader actors offers it to those first (``hand_over``).
 
 A statement that has written is answered when it has the locks on that, and may have to run again on
@@ -265,7 +265,7 @@ class Executor:
         return None
 
     def _run_large(self, context: RequestContext) -> Reply | None:
-        """Try a large request as a small statement, in a reader thread, and then offer it."""
+        """Try a large request as a small statement, in a query thread, and then offer it."""
         reply = self._run(context, short=True)
         if reply is None or reply.status is not Status.DECLINED:
             return reply
@@ -278,7 +278,7 @@ class Executor:
         self.hand_over(context, view.index, partial(self.scheduler.long, self._run, context))
 
     def run_here(self, context: RequestContext) -> Reply | None:
-        """Run a statement in the calling reader thread, and return its reply, as a ``Step``."""
+        """Run a statement in the calling query thread, and return its reply, as a ``Step``."""
         return self._run(context)
 
     def _run(self, context: RequestContext, *, short: bool = False) -> Reply | None:

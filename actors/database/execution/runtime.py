@@ -18,7 +18,7 @@ Task = Callable[[], None]
 
 
 class Load(NamedTuple):
-    """How many tasks of the reader threads wait, and how many have run for long."""
+    """How many tasks of the query threads wait, and how many have run for long."""
 
     waiting: int = 0  # for a thread, or for their next turn
     long_running: int = 0  # that have outlasted their first turn
@@ -26,8 +26,8 @@ class Load(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class Runtime:
-    run_reads: Callable[[Task], None]  # runs a task in a reader thread
-    reader_load: Callable[[], Load] = Load
+    run_reads: Callable[[Task], None]  # runs a task in a query thread
+    query_load: Callable[[], Load] = Load
     clock: Callable[[], float] = server_clock  # seconds that only grow
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries

@@ -4,7 +4,7 @@ The *short lane* is one queue, which the thread that has received the requests u
 itself (``server/worker.py``). Its tasks do a bounded amount of work, and their replies leave
 together.
 
-The *long lane* is the reader threads, in which tasks take turns (``reader_pool.py``).
+The *long lane* is the query threads, in which tasks take turns (``query_threads.py``).
 
 Autocommit writes begin in neither, but on the head, where other writes wait for them. A ``Trial``
 stops those that take long there, and they move to the long lane (``long_writes.py``).
@@ -18,7 +18,7 @@ from functools import partial
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
-from rayft.actors.database.execution.reader_pool import seconds_waited
+from rayft.actors.database.execution.query_threads import seconds_waited
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.rpc.replies import Reply
 from rayft.graph.cypher.runtime.budget import TERMINATED
@@ -40,7 +40,7 @@ class Scheduler:
 
     Args:
         run_short: queues a task in the short lane, which calls ``flush`` when its queue is empty.
-        runtime: has the reader threads.
+        runtime: has the query threads.
     """
 
     def __init__(
@@ -51,19 +51,19 @@ class Scheduler:
     ) -> None:
         self._run_short = run_short
         self._run_long = runtime.run_reads
-        self._load = runtime.reader_load
+        self._load = runtime.query_load
         self._reply_all = reply_all
         self._replies: Replies = []  # of the short lane
         self._gathered_seconds = 0.0  # of the work that they have taken
 
     @property
     def waiting(self) -> int:
-        """How many statements wait for a reader thread, or for their next turn."""
+        """How many statements wait for a query thread, or for their next turn."""
         return self._load().waiting
 
     @property
     def long_running(self) -> int:
-        """How many statements have run for longer than their first turn in a reader thread."""
+        """How many statements have run for longer than their first turn in a query thread."""
         return self._load().long_running
 
     def short(self, step: Step, context: RequestContext) -> None:

@@ -2,7 +2,7 @@
 
 The thread that receives the server's messages ends sessions and answers ticks itself, so that both
 work while an entry takes long. A worker owns the ``LogFollower``, and gives each statement its
-view. Statements run in the executor's reader threads.
+view. Statements run in the executor's query threads.
 """
 
 from __future__ import annotations

@@ -15,7 +15,7 @@ from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import configure_logs, log
 from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.execution.reader_pool import SWITCH_INTERVAL_SECONDS, ReaderPool
+from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.readers.reader import Reader
 from rayft.actors.database.rpc.connection import Connection
@@ -80,7 +80,7 @@ class ReaderActor:
 
 
 def _assemble(connection: Connection, directory: Path, settings: QuerySettings) -> Reader:
-    threads, pid = ReaderPool(_fail), os.getpid()
+    threads, pid = QueryThreads(_fail), os.getpid()
     runtime = Runtime(run_reads=threads.submit, process_memory=RealMemory())
 
     def send(data: bytes) -> None:

@@ -244,7 +244,7 @@ class Reclaimer:
             self._last_index = 0
 
     def _compact_fork(self, database: Database, start: Root, thorough: bool, frees: bool) -> None:
-        """Compact a fork of a graph. It runs in a reader thread, while writes go on.
+        """Compact a fork of a graph. It runs in a query thread, while writes go on.
 
         ``frees`` says that the round of compaction is for FREE MEMORY.
         """

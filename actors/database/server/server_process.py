@@ -24,7 +24,7 @@ from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Re
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
 from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.execution.algorithms import engine_with_tasks
-from rayft.actors.database.execution.reader_pool import SWITCH_INTERVAL_SECONDS, ReaderPool
+from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.bridge import Switchboard, bridge_secret
@@ -125,11 +125,11 @@ class ServerProcess:
             on_gateway_back=self._announce_again,
             channels=self._channels,
         )
-        self._readers = ReaderPool(self._fail)
+        self._query_threads = QueryThreads(self._fail)
         self._pulse = Pulse(self._directory.path)
         surroundings = Surroundings(
-            run_reads=self._readers.submit,
-            reader_load=self._readers.load,
+            run_reads=self._query_threads.submit,
+            query_load=self._query_threads.load,
             fail=self._fail,
             pause=time.sleep,
             process_memory=RealMemory(),
@@ -154,7 +154,7 @@ class ServerProcess:
         self._mailbox = ServerMailbox(self._assembly, self._transport, self._fail)
 
     def _begin(self) -> None:
-        self._readers.start()
+        self._query_threads.start()
         self._assembly.start()
         self._transport.start()
         self._timer = Timer(self._mailbox.tick)

@@ -3,9 +3,9 @@
 ::
 
     reading         a view that a majority has confirmed
-    reader thread   the rows of the next batch, from that view
+    query thread   the rows of the next batch, from that view
     writer          the batch, executed on the head among the writes of other clients
-    reader thread   the rows of the batch after it, once that is committed
+    query thread   the rows of the batch after it, once that is committed
     ...             until no rows are left; then what follows the subquery, and the answer
 
 No thread waits: each step is a task that queues the next one.

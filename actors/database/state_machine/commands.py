@@ -4,7 +4,7 @@ They concern databases, users, functions and restores.
 
 The leader decides on a command from the committed state. So commands are executed one at a time:
 the next one waits until what the last one has proposed is committed. A command that needs long
-work leaves the queue while a reader thread does that, and is then executed again with the result.
+work leaves the queue while a query thread does that, and is then executed again with the result.
 """
 
 from __future__ import annotations
@@ -67,7 +67,7 @@ class CommandQueue:
         self.past_states = states = PastStates(replica, executor, host)
         self._branching = Branching(replica, executor, writer, host, states, self._resume)
         self._past = PastCommands(replica, executor, writer, states, self._resume)
-        # Each with what a reader thread has worked out for it, or None.
+        # Each with what a query thread has worked out for it, or None.
         self._waiting: deque[tuple[RequestContext, object]] = deque()
         self._proposed = 0  # the version that the last command has made
 

@@ -4,7 +4,7 @@ Raft makes the logs equal; that equal logs make equal graphs is our own promise,
 and code can break it. So from time to time all servers compare, through the log:
 
 1. The leader proposes ``DigestAsked``. Where that entry is applied, at index I, every server keeps
-   the roots of the databases that it names, which costs nothing, and takes their digest in a reader
+   the roots of the databases that it names, which costs nothing, and takes their digest in a query
    thread.
 2. Followers send what they found to the leader, again and again until the matter is closed.
 3. When a majority of the voters, the leader among them or not, found the same, the leader proposes
@@ -79,7 +79,7 @@ class DigestWatch:
 
     Args:
         server_id: this server.
-        run: runs a function in a reader thread.
+        run: runs a function in a query thread.
         clock: returns monotonic seconds.
         entries: the fewest log entries between two comparisons.
         seconds: the least time between two comparisons.
@@ -100,7 +100,7 @@ class DigestWatch:
         self._entries = entries
         self._seconds = seconds
         self._lock = threading.Lock()
-        # Shared with the reader thread, under the lock.
+        # Shared with the query thread, under the lock.
         self._found: dict[int, bytes] = {}  # own digests, by index
         self._root: tuple[int, Sequence[Root | StoredRoot]] | None = None  # to be looked at next
         self._busy = False
@@ -140,7 +140,7 @@ class DigestWatch:
         self._run(self._take)
 
     def _take(self) -> None:
-        """Compute the digest of the newest waiting root, in a reader thread.
+        """Compute the digest of the newest waiting root, in a query thread.
 
         Older ones are skipped.
         """

@@ -18,7 +18,7 @@ from rayft.actors.base.config import SEED_RAFT
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, RayftError
 from rayft.actors.base.logs import OwnLog, new_thread
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.execution.reader_pool import ReaderPool
+from rayft.actors.database.execution.query_threads import QueryThreads
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.receiver_threads import receive_one
@@ -85,10 +85,10 @@ class InProcessServer:
         self._tasks: dict[object, str] = {}  # the names of further threads that may write files
         query_log = OwnLog(directory.path / "log" / "query.log", SERVER_ID)
         cleanup.callback(query_log.close)
-        inbox, self._readers = Inbox(), ReaderPool(fail)
+        inbox, self._query_threads = Inbox(), QueryThreads(fail)
         surroundings = Surroundings(
-            run_reads=self._readers.submit,
-            reader_load=self._readers.load,
+            run_reads=self._query_threads.submit,
+            query_load=self._query_threads.load,
             fail=fail,
             new_worker=self._new_worker,
             spawn=self._spawn,
@@ -109,7 +109,7 @@ class InProcessServer:
         self._timer = timer = Timer(self.tick)
         self._loop = ServerLoop(lambda: timer.arm(assembly.advance()), inbox.is_empty, fail, ended)
         inbox.posted = self._loop.posted
-        self._readers.start()
+        self._query_threads.start()
         assembly.start()
         cleanup.callback(self._stop)
         timer.start()
@@ -142,7 +142,7 @@ class InProcessServer:
         """Return when no thread writes to the directory any more, or raise ``RayftError``."""
         self._loop.stop()
         self._timer.stop()
-        self._readers.stop()
+        self._query_threads.stop()
         with suppress(DiskFailure):  # of closing the log, whose acknowledged entries are synced
             self.assembly.stop()
         deadline = time.monotonic() + END_SECONDS_MAX

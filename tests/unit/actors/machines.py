@@ -40,7 +40,7 @@ class OneMachine:
     """A server's dispatcher and state machine, with what they posted and replied. It is their Host.
 
     Tasks run at once, but writes wait for ``machine.turn``. ``for_readers``, if it is a list, gets
-    the tasks of reader threads instead. A leader has a lease as long as ``leased`` is true.
+    the tasks of query threads instead. A leader has a lease as long as ``leased`` is true.
     """
 
     replication_timeout_s = 20.0

@@ -1,6 +1,6 @@
 """A ``LittleCluster`` whose servers have readers, which run in the same thread.
 
-A reader's socket, worker and reader threads are queues. A test can stall each of them.
+A reader's socket, worker and query threads are queues. A test can stall each of them.
 """
 
 from __future__ import annotations

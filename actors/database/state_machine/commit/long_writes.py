@@ -2,7 +2,7 @@
 
 Writes are executed one after the other on the head. One that outlasts its trial there
 (``execution/scheduler.py``) is undone, and becomes a *long write*. So do a change of the schema of
-a large graph, and the COMMIT of a large transaction. A long write runs in a reader thread, on a
+a large graph, and the COMMIT of a large transaction. A long write runs in a query thread, on a
 fork of the head:
 
     queued      until no older long write that resembles it is left
@@ -48,7 +48,7 @@ __all__ = ["Attempt", "LongWrite", "LongWrites"]
 
 # Statements of which it is remembered that they were long.
 REMEMBERED_MAX = 64
-# How often a reader thread applies what the head has taken meanwhile. The writer does the rest.
+# How often a query thread applies what the head has taken meanwhile. The writer does the rest.
 CATCH_UP_ROUNDS = 8
 # To apply a step takes about as long as so many of its rows.
 ROWS_PER_STEP = 8
@@ -56,7 +56,7 @@ ROWS_PER_STEP = 8
 
 @dataclass(slots=True, eq=False)
 class Attempt:
-    """One run of a long write. Its reader thread fills it in, and then hands it to the writer."""
+    """One run of a long write. Its query thread fills it in, and then hands it to the writer."""
 
     start: Root
     # What the head has taken since ``start``, and the branch lacks; None if that was too much.
@@ -238,7 +238,7 @@ class LongWrites:
             places -= 1
 
     def _run(self, write: LongWrite, attempt: Attempt, context: RequestContext) -> None:
-        """Run one attempt of a long write on its branch, in a reader thread."""
+        """Run one attempt of a long write on its branch, in a query thread."""
         runtime = self._executor.runtime
         started, cpu = runtime.clock(), runtime.thread_time()
         try:

@@ -1,6 +1,6 @@
 """The leader's execution of statements about branches: rights, merges, and expiry.
 
-A merge of large graphs is worked out, and applied to a fork of the parent, in a reader thread. The
+A merge of large graphs is worked out, and applied to a fork of the parent, in a query thread. The
 state machine's thread checks that it is still right (``graph/branches/prepared_merge.py``). If a
 write has disturbed it twice, or the graphs are small, that thread works it out by itself. One log
 entry has its write sets and the change of the directory that renews the branch.
@@ -77,7 +77,7 @@ _SCHEMA_PRIVILEGES: Final = {
 
 
 class _Attempt(NamedTuple):
-    """A merge that a reader thread has worked out."""
+    """A merge that a query thread has worked out."""
 
     number: int  # from 1
     premises: tuple[object, ...]  # besides the parent's graph, all that must not have changed
@@ -87,7 +87,7 @@ class _Attempt(NamedTuple):
 class Branching:
     """Executes statements about branches, in the turn that the queue of commands gives them.
 
-    ``resume`` queues a statement again, with what a reader thread has worked out for it.
+    ``resume`` queues a statement again, with what a query thread has worked out for it.
     """
 
     def __init__(

@@ -17,7 +17,7 @@ from rayft.actors.database.databases.positions import position_of
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import no_room
-from rayft.actors.database.execution.reader_pool import checkpoint
+from rayft.actors.database.execution.query_threads import checkpoint
 from rayft.actors.database.past.past import Past, reset_root
 from rayft.actors.database.past.space import measure, oldest_to_keep
 from rayft.actors.database.past.states import State
@@ -114,7 +114,7 @@ class PastCommands:
             self._writer.propose(log_commands.encode_past(changed))
 
     def _measure(self, pasts: list[Past]) -> None:
-        """Have a reader thread measure those of the pasts that a checkpoint has changed."""
+        """Have a query thread measure those of the pasts that a checkpoint has changed."""
         runtime, stored = self._executor.runtime, self._replica.databases.stored
         if runtime.clock() < self._measure_at:
             return

@@ -1,6 +1,6 @@
 """Gets requests the states of the past that they name (``actors/database/past/DESIGN.md``).
 
-States are built in a reader thread, one at a time. So requests for the same state share one
+States are built in a query thread, one at a time. So requests for the same state share one
 replay, and a request for a later state can begin from an earlier one.
 """
 
@@ -102,7 +102,7 @@ class PastStates:
             self._executor.fail(context, error)
 
     def _build(self, wanted: _Wanted, recipe: Recipe) -> None:
-        """Build a state within its request's limits of time and memory, in a reader thread."""
+        """Build a state within its request's limits of time and memory, in a query thread."""
         state = None
         try:
             state = recipe.build(limits_check(self._executor, wanted.context))

@@ -1,4 +1,4 @@
-"""The limits of work that a reader thread does for a request outside of any statement."""
+"""The limits of work that a query thread does for a request outside of any statement."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import timed_out
-from rayft.actors.database.execution.reader_pool import checkpoint
+from rayft.actors.database.execution.query_threads import checkpoint
 
 __all__ = ["limits_check"]
 

@@ -1,4 +1,4 @@
-"""The reader threads, and how statements share the processor among them.
+"""The query threads, and how statements share the processor among them.
 
 All threads share one interpreter, and NumPy gives up its lock at every step. So threads that
 compute at the same time wake one another all the while: with four of them, a scan took three times
@@ -30,7 +30,7 @@ from rayft.actors.database.execution.runtime import Load, Task
 from rayft.bolt import status as codes
 from rayft.graph.errors import LimitError
 
-__all__ = ["SWITCH_INTERVAL_SECONDS", "ReaderPool", "checkpoint", "seconds_waited"]
+__all__ = ["SWITCH_INTERVAL_SECONDS", "QueryThreads", "checkpoint", "seconds_waited"]
 
 # A thread that wants the interpreter waits no longer than this for another one that computes
 # (Python's default is 5 ms): heartbeats must not wait for queries.
@@ -49,16 +49,16 @@ class _Level:
     used_max: float  # seconds of processor time after which a task sinks
     turn: float  # seconds of processor time in one turn
     patience: float  # seconds after which the holder loses its turn, if others wait
-    holder: _Reader | None = None
+    holder: _QueryThread | None = None
     since: float = 0.0
-    queue: deque[_Reader] = field(default_factory=deque)  # unused on the first level
+    queue: deque[_QueryThread] = field(default_factory=deque)  # unused on the first level
 
 
 @dataclass(slots=True, eq=False)
-class _Reader:
-    """A reader thread, with the processor time and the level of its current task."""
+class _QueryThread:
+    """A query thread, with the processor time and the level of its current task."""
 
-    pool: ReaderPool
+    pool: QueryThreads
     level: _Level
     task: Task | None = None
     called: threading.Semaphore = field(default_factory=lambda: threading.Semaphore(0))
@@ -72,29 +72,29 @@ class _Reader:
 
 
 class _Current(threading.local):
-    reader: _Reader | None = None
+    thread: _QueryThread | None = None
 
 
 _current = _Current()
 
 
 def checkpoint() -> None:
-    """In a reader thread whose turn is used up, wait for the next one. Elsewhere do nothing.
+    """In a query thread whose turn is used up, wait for the next one. Elsewhere do nothing.
 
     Raises ``LimitError`` if the task has become long, and there are too many long tasks.
     """
-    reader = _current.reader
-    if reader is not None and time.monotonic() >= reader.look_at:
-        reader.pool._look(reader)
+    thread = _current.thread
+    if thread is not None and time.monotonic() >= thread.look_at:
+        thread.pool._look(thread)
 
 
 def seconds_waited() -> float:
     """For how long the calling thread's task has waited in ``checkpoint``."""
-    reader = _current.reader
-    return 0.0 if reader is None else reader.waited
+    thread = _current.thread
+    return 0.0 if thread is None else thread.waited
 
 
-class ReaderPool:
+class QueryThreads:
     """Runs tasks in threads that it starts as needed. Thread-safe.
 
     Args:
@@ -120,7 +120,7 @@ class ReaderPool:
         self._changed = threading.Condition(self._lock)
         self._watched_until = inf
         self._tasks: deque[Task] = deque()  # that have not begun
-        self._idle: list[_Reader] = []
+        self._idle: list[_QueryThread] = []
         self._threads = 0
         self._long = 0
         self._stopped = False
@@ -129,7 +129,7 @@ class ReaderPool:
         new_thread("turns", self._watch).start()
 
     def stop(self) -> None:
-        """End the thread that watches the turns. Reader threads end once they are idle."""
+        """End the thread that watches the turns. Query threads end once they are idle."""
         with self._lock:
             self._stopped = True
             self._changed.notify()
@@ -161,31 +161,31 @@ class ReaderPool:
         if self._waiting(level) and level.since + level.patience < self._watched_until:
             self._changed.notify()
 
-    def _begin_task(self) -> _Reader | None:
-        reader = self._idle.pop() if self._idle else self._new_thread()
-        if reader is not None:
-            reader.task, reader.level = self._tasks.popleft(), self._first
-            reader.called.release()
-        return reader
+    def _begin_task(self) -> _QueryThread | None:
+        thread = self._idle.pop() if self._idle else self._new_thread()
+        if thread is not None:
+            thread.task, thread.level = self._tasks.popleft(), self._first
+            thread.called.release()
+        return thread
 
-    def _new_thread(self) -> _Reader | None:
-        if self._threads >= self._long_max + limits.SPARE_READER_THREADS:
+    def _new_thread(self) -> _QueryThread | None:
+        if self._threads >= self._long_max + limits.SPARE_QUERY_THREADS:
             return None
-        reader = _Reader(self, self._first)
+        thread = _QueryThread(self, self._first)
         try:
-            new_thread("reader", lambda: self._serve(reader)).start()
+            new_thread("query", lambda: self._serve(thread)).start()
         except RuntimeError:  # the system allows no more
             return None
         self._threads += 1
-        return reader
+        return thread
 
-    def _leave_level(self, reader: _Reader) -> None:
-        level = reader.level
-        if level.holder is reader:
+    def _leave_level(self, thread: _QueryThread) -> None:
+        level = thread.level
+        if level.holder is thread:
             level.holder = None
             self._offer(level)
-        elif reader in level.queue:
-            level.queue.remove(reader)
+        elif thread in level.queue:
+            level.queue.remove(thread)
 
     def _watch(self) -> None:
         """Take the turn away from tasks that keep other tasks waiting for too long."""
@@ -200,51 +200,51 @@ class ReaderPool:
                 self._watched_until = until
                 self._changed.wait(None if until == inf else until - now)
 
-    # ----------------------------------------------------------------- in a reader thread
+    # ----------------------------------------------------------------- in a query thread
 
-    def _serve(self, reader: _Reader) -> None:
-        _current.reader = reader
+    def _serve(self, thread: _QueryThread) -> None:
+        _current.thread = thread
         while True:
-            if reader.called.acquire(timeout=IDLE_SECONDS_MAX):
-                self._run(reader)
+            if thread.called.acquire(timeout=IDLE_SECONDS_MAX):
+                self._run(thread)
                 continue
             with self._lock:
-                if reader in self._idle:
-                    self._idle.remove(reader)
+                if thread in self._idle:
+                    self._idle.remove(thread)
                     self._threads -= 1
                     return
 
-    def _run(self, reader: _Reader) -> None:
-        task, reader.task = reader.task, None
+    def _run(self, thread: _QueryThread) -> None:
+        task, thread.task = thread.task, None
         assert task is not None, "a thread is called for a task"
-        reader.began_at, reader.first_cpu, reader.waited = time.monotonic(), time.thread_time(), 0.0
-        reader.look_at = reader.began_at + self._first.turn
-        reader.turn_cpu = reader.first_cpu + self._first.turn
+        thread.began_at, thread.first_cpu, thread.waited = time.monotonic(), time.thread_time(), 0.0
+        thread.look_at = thread.began_at + self._first.turn
+        thread.turn_cpu = thread.first_cpu + self._first.turn
         try:
             task()
         except BaseException as error:
             self._on_failure(error)
         with self._lock:
-            self._long -= reader.is_long
-            reader.is_long = False
-            self._idle.append(reader)  # first, so that it takes the next task itself
-            self._leave_level(reader)
+            self._long -= thread.is_long
+            thread.is_long = False
+            self._idle.append(thread)  # first, so that it takes the next task itself
+            self._leave_level(thread)
             self._offer(self._first)
 
-    def _look(self, reader: _Reader) -> None:
+    def _look(self, thread: _QueryThread) -> None:
         now, cpu = time.monotonic(), time.thread_time()
-        used_up = cpu >= reader.turn_cpu
-        if not reader.is_long and (used_up or now - reader.began_at > LONG_SECONDS):
-            self._admit(reader)
+        used_up = cpu >= thread.turn_cpu
+        if not thread.is_long and (used_up or now - thread.began_at > LONG_SECONDS):
+            self._admit(thread)
         if used_up:
-            used = cpu - reader.first_cpu
+            used = cpu - thread.first_cpu
             level = next(level for level in self._levels[1:] if used < level.used_max)
-            self._await_turn(reader, level)
-            reader.waited += time.monotonic() - now
-            reader.turn_cpu = cpu + level.turn
-        reader.look_at = time.monotonic() + reader.turn_cpu - cpu
+            self._await_turn(thread, level)
+            thread.waited += time.monotonic() - now
+            thread.turn_cpu = cpu + level.turn
+        thread.look_at = time.monotonic() + thread.turn_cpu - cpu
 
-    def _admit(self, reader: _Reader) -> None:
+    def _admit(self, thread: _QueryThread) -> None:
         with self._lock:
             if self._long >= self._long_max:
                 raise LimitError(
@@ -254,13 +254,13 @@ class ReaderPool:
                     code=codes.NO_THREADS_AVAILABLE,
                 )
             self._long += 1
-            reader.is_long = True
+            thread.is_long = True
 
-    def _await_turn(self, reader: _Reader, level: _Level) -> None:
+    def _await_turn(self, thread: _QueryThread, level: _Level) -> None:
         with self._lock:
-            self._leave_level(reader)
-            reader.level = level
-            reader.has_turn.clear()
-            level.queue.append(reader)
+            self._leave_level(thread)
+            thread.level = level
+            thread.has_turn.clear()
+            level.queue.append(thread)
             self._offer(level)
-        reader.has_turn.wait(WAIT_SECONDS_MAX)
+        thread.has_turn.wait(WAIT_SECONDS_MAX)

@@ -1,4 +1,4 @@
-"""The reader threads: short tasks get their turn however many long ones run."""
+"""The query threads: short tasks get their turn however many long ones run."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from rayft.actors.database.execution import reader_pool
-from rayft.actors.database.execution.reader_pool import ReaderPool, checkpoint
+from rayft.actors.database.execution import query_threads
+from rayft.actors.database.execution.query_threads import QueryThreads, checkpoint
 from rayft.actors.database.execution.runtime import Load
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
@@ -24,7 +24,7 @@ class Tasks:
 
     def __init__(self) -> None:
         self.errors: queue.SimpleQueue[BaseException] = queue.SimpleQueue()
-        self.pool = ReaderPool(self.errors.put, LONG_MAX)
+        self.pool = QueryThreads(self.errors.put, LONG_MAX)
         self.pool.start()
         self.end = threading.Event()
         self.steps: list[int] = []
@@ -91,7 +91,7 @@ def test_every_task_of_a_burst_runs_once(tasks: Tasks) -> None:
 
 
 def test_the_threads_of_a_burst_end_while_short_tasks_go_on(tasks, monkeypatch) -> None:
-    monkeypatch.setattr(reader_pool, "IDLE_SECONDS_MAX", 0.2)
+    monkeypatch.setattr(query_threads, "IDLE_SECONDS_MAX", 0.2)
     threads, together = [], threading.Barrier(5)
 
     def task() -> None:
