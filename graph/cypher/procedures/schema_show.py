@@ -472,29 +472,21 @@ def _constraint_info(root: GraphReads) -> Iterator[Row]:
 # procedures
 
 
+def _field(name: str, kind: str) -> dict[str, Any]:
+    """An argument or a result of a procedure, as SHOW PROCEDURES has it."""
+    shown = type_name(kind)
+    return {"name": name, "description": f"{name} :: {shown}", "type": shown, "isDeprecated": False}
+
+
 def _procedure_row(procedure: Procedure) -> Row:
     defaults = dict(
         zip([name for name, _ in procedure.inputs][::-1], procedure.defaults[::-1], strict=False)
     )
     arguments = [
-        {
-            "name": name,
-            "description": f"{name} :: {type_name(kind)}",
-            "type": type_name(kind),
-            "isDeprecated": False,
-            **({"default": str(defaults[name])} if name in defaults else {}),
-        }
+        _field(name, kind) | ({"default": str(defaults[name])} if name in defaults else {})
         for name, kind in procedure.inputs
     ]
-    results = [
-        {
-            "name": name,
-            "description": f"{name} :: {type_name(kind)}",
-            "type": type_name(kind),
-            "isDeprecated": False,
-        }
-        for name, kind in procedure.outputs
-    ]
+    results = [_field(name, kind) for name, kind in procedure.outputs]
     return (
         procedure.name,
         procedure.description,

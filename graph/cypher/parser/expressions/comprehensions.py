@@ -13,8 +13,10 @@ And aggregates of Memgraph's, written as ``collect``::
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from rayft.graph.cypher.parser.expressions.iterations import read_reduction
 from rayft.graph.cypher.parser.lexer import ANY_NAMES
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -24,7 +26,6 @@ from rayft.graph.cypher.syntax import (
     ListComprehension,
     ListLiteral,
     Literal,
-    Reduce,
     Variable,
 )
 from rayft.graph.cypher.syntax.trees import substitute
@@ -99,25 +100,20 @@ def all_reduce(parser: ExpressionParser, position: int) -> Expression:
     It becomes a ``reduce`` over pairs: the accumulator, and whether the predicate has held so far.
     """
     parser.deeper(4)
-    accumulator = parser.name("a variable")
-    parser.expect("=")
-    initial = parser.climb(1)
-    parser.expect(",")
-    variable, source = parser.binding()
-    parser.expect("|")
-    step = parser.climb(1)
+    read = read_reduction(parser, position)
     parser.expect(",")
     predicate = parser.climb(1)
     parser.expect(")")
     parser.depth -= 4
     pair, first, second = Variable(_PAIR), Literal(0), Literal(1)
-    step = substitute(step, {Variable(accumulator): Index(pair, first)})
+    accumulator = read.accumulator
+    step = substitute(read.body, {Variable(accumulator): Index(pair, first)})
     held = Binary("AND", Index(pair, second), predicate, position=position)
     pairs = ListComprehension(
         accumulator, ListLiteral((step,)), None, ListLiteral((Variable(accumulator), held))
     )
-    start = ListLiteral((initial, Literal(True)))
-    reduced = Reduce(_PAIR, start, variable, source, Index(pairs, first), position=position)
+    start = ListLiteral((read.initial, Literal(True)))
+    reduced = replace(read, accumulator=_PAIR, initial=start, body=Index(pairs, first))
     return Index(reduced, second, position=position)
 
 

@@ -21,6 +21,7 @@ __all__ = [
     "read_pattern_comprehension",
     "read_quantifier",
     "read_reduce",
+    "read_reduction",
 ]
 
 
@@ -74,16 +75,21 @@ def read_reduce(parser: ExpressionParser) -> Expression:
     position = parser.starts[parser.at]
     parser.at += 2
     parser.deeper()
+    found = read_reduction(parser, position)
+    parser.expect(")")
+    parser.depth -= 1
+    return found
+
+
+def read_reduction(parser: ExpressionParser, position: int) -> Reduce:
+    """Read ``accumulator = initial, x IN list | step``."""
     accumulator = parser.name("a variable")
     parser.expect("=")
     initial = parser.climb(1)
     parser.expect(",")
     variable, source = parser.binding()
     parser.expect("|")
-    body = parser.climb(1)
-    parser.expect(")")
-    parser.depth -= 1
-    return Reduce(accumulator, initial, variable, source, body, position=position)
+    return Reduce(accumulator, initial, variable, source, parser.climb(1), position=position)
 
 
 def read_extract_or_filter(parser: ExpressionParser) -> Expression:

@@ -3,17 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
-from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
-from rayft.actors.database.auth import passwords
-from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site
+from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site, started_site
 
 NAMES = "MATCH (p:Page) RETURN p.name ORDER BY p.name"
 READS = ("ACCESS ON DATABASE shop", "MATCH {*} ON GRAPH shop")
@@ -22,10 +18,8 @@ BRANCHES = "BRANCH ON DATABASE shop"
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        patch.setattr(passwords, "_LOG_N", 4)
-        settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
-        yield Site(stack.enter_context(BoltCluster(3, settings)), stack, [])
+    with started_site() as started:
+        yield started
 
 
 def test_searches_on_a_branch_find_its_own_state_and_a_merge_hands_that_on(site: Site) -> None:

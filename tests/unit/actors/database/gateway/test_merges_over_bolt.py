@@ -4,19 +4,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
-from contextlib import ExitStack
 from datetime import date
 from itertools import count
 from typing import Any
 
 import pytest
-from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
 import rayft
-from rayft.actors.database.auth import passwords
-from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site
+from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site, started_site
 
 UNIQUE = "CREATE CONSTRAINT one FOR (p:P) REQUIRE p.k IS UNIQUE"
 CONFLICT = "Database.MergeConflict"
@@ -25,10 +21,7 @@ NUMBERS = count()
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        patch.setattr(passwords, "_LOG_N", 4)
-        settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
-        site = Site(stack.enter_context(BoltCluster(3, settings)), stack, [])
+    with started_site() as site:
         for name, writes in (("clerk", "SET PROPERTY {k}"), ("blind", "WRITE")):
             on_databases = (f"{p} ON DATABASE *" for p in ("ACCESS", "BRANCH", "NAME MANAGEMENT"))
             site.user(name, *on_databases, "MATCH {*} ON GRAPH *", f"{writes} ON GRAPH *")

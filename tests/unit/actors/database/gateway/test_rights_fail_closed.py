@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 
 import pytest
-from bolt_cluster import BoltCluster
 
 from rayft.actors.base.bookmarks import index_of
-from rayft.actors.database.auth import passwords
-from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site
+from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site, started_site
 
 READS = ("ACCESS ON DATABASE shop", "MATCH {*} ON GRAPH shop")
 BRANCHES = "BRANCH ON DATABASE shop"
@@ -20,10 +16,8 @@ PASSWORD = "SET PASSWORD 'secret' CHANGE NOT REQUIRED"
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        patch.setattr(passwords, "_LOG_N", 4)
-        settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
-        yield Site(stack.enter_context(BoltCluster(3, settings)), stack, [])
+    with started_site() as started:
+        yield started
 
 
 def administer(site: Site, *statements: str) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from base64 import b64encode
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 from typing import Any
 
 import neo4j
@@ -65,14 +65,21 @@ class Site:
         return ""
 
 
-@pytest.fixture(scope="module")
-def site() -> Iterator[Site]:
+@contextmanager
+def started_site() -> Iterator[Site]:
+    """Three servers whose administrator is ada."""
     events: list[Any] = []
     with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
         patch.setattr(passwords, "_LOG_N", 4)
         settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
         cluster = stack.enter_context(BoltCluster(3, settings, AuditLog(events.append)))
         yield Site(cluster, stack, events)
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[Site]:
+    with started_site() as started:
+        yield started
 
 
 SECRETS = "MATCH (s:Secret) RETURN s.of"

@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from bolt_cluster import BoltCluster
 
 import rayft
 from rayft.actors.base import formats
 from rayft.actors.cli.import_command import import_files
-from rayft.actors.database.auth import passwords
-from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from tests.gateway.running import eventually
-from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site
+from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site, started_site
 
 COMMANDS = ("ENABLE TTL EVERY '1h'", "SHOW TTL", "STOP TTL", "DISABLE TTL")
 COUNT = "MATCH (n:TTL) RETURN count(n) AS count"
@@ -24,10 +20,8 @@ COUNT = "MATCH (n:TTL) RETURN count(n) AS count"
 
 @pytest.fixture(scope="module")
 def site() -> Iterator[Site]:
-    with pytest.MonkeyPatch.context() as patch, ExitStack() as stack:
-        patch.setattr(passwords, "_LOG_N", 4)
-        settings = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
-        yield Site(stack.enter_context(BoltCluster(3, settings)), stack, [])
+    with started_site() as started:
+        yield started
 
 
 def test_it_needs_its_privilege_and_a_view_of_the_whole_graph(site: Site) -> None:
