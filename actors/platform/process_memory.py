@@ -1,13 +1,13 @@
 """The memory of this process and of its machine: how much there is, and how to give some back.
 
-Two allocators keep what a program has freed. One is ``malloc``: jemalloc where the process was
-started with it (``launch/jemalloc.py``), and else that of the C library. A server asks it to return
-its free pages. It uses a single arena, which costs nothing where one thread runs at a time.
+A server allocates as any Python program does: small objects by Python's own allocator, and all else
+by ``malloc``. That is jemalloc where the process was started with it (``jemalloc.py``), and else
+that of the C library. A server asks it to return its free pages. It uses a single arena, which
+costs nothing where one thread runs at a time.
 
-The other is Python's. It keeps small objects in blocks of a MiB, and returns a block only when all
-of it is free. After a large query or a deletion, a few survivors hold on to most blocks for good.
-So while much is being allocated, a server has ``malloc`` allocate its objects, where a survivor
-holds on to a few pages at most. At other times Python does it, which is faster.
+Python returns a block of a MiB only when all objects in it are free, so a few survivors of a large
+query can hold on to many. ``PYTHONMALLOC=malloc`` avoids that, but small transactions then take
+about a fifth more processor time. So it is left to the operator.
 
 A server has no transparent huge pages. NumPy asks for them under large arrays, and that outlasts an
 array. Linux would then fill 2 MiB around each survivor again, after they were returned.
@@ -25,8 +25,6 @@ import gc
 import os
 import re
 import sys
-import sysconfig
-import tracemalloc
 import weakref
 from collections.abc import Callable, Iterator
 from contextlib import suppress
@@ -40,7 +38,6 @@ __all__ = ["MeasuredMemory", "ProcessMemory", "RealMemory", "cgroup_folders", "m
 _M_ARENA_MAX = -8  # malloc.h of glibc
 _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
 _YOUNG_OBJECTS_MAX = 20_000
-_RAW, _MEM, _OBJ = range(3)  # PyMemAllocatorDomain of Python's C API
 # The files with limits, by version. Above memory.high, Linux slows a process almost to a halt.
 _CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")}
 
@@ -61,9 +58,6 @@ class ProcessMemory:
 
     def collect(self) -> None:
         """Free objects that only refer to one another."""
-
-    def allocate_returnably(self, returnably: bool) -> None:
-        """Choose between an allocator whose memory ``trim`` can return, and the fastest one."""
 
 
 class MeasuredMemory(ProcessMemory):
@@ -93,8 +87,6 @@ class RealMemory(MeasuredMemory):
         self._trim = _prepare_malloc()
         refuse_huge_pages()
         gc.set_threshold(_YOUNG_OBJECTS_MAX)
-        self._allocators = {} if self._trim is None else _object_allocators()
-        self.allocate_returnably(True)  # for the snapshot and the log at the start
         self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
 
     def trim(self) -> None:
@@ -103,12 +95,6 @@ class RealMemory(MeasuredMemory):
 
     def collect(self) -> None:
         gc.collect()
-
-    def allocate_returnably(self, returnably: bool) -> None:
-        if self._allocators and not tracemalloc.is_tracing():
-            for domain in (_MEM, _OBJ):
-                allocator = ctypes.byref(self._allocators[returnably])
-                ctypes.pythonapi.PyMem_SetAllocator(domain, allocator)
 
 
 def _prepare_malloc() -> Callable[[], object] | None:
@@ -120,28 +106,6 @@ def _prepare_malloc() -> Callable[[], object] | None:
         library.mallopt(_M_ARENA_MAX, 1)
         return partial(library.malloc_trim, 0)
     return None
-
-
-class _Allocator(ctypes.Structure):
-    """``PyMemAllocatorEx``: a context, and four functions."""
-
-    _fields_ = [(name, ctypes.c_void_p) for name in ("ctx", "malloc", "calloc", "realloc", "free")]
-
-
-def _object_allocators() -> dict[bool, _Allocator]:
-    """Python's own allocator, under False, and one that takes new objects from malloc, under True.
-
-    They can be exchanged at any time, because Python's allocator frees and resizes for both. It
-    passes on the objects that are not its own, as it does with any of more than 512 bytes. Empty if
-    another allocator or a hook is in use.
-    """
-    raw, own = _Allocator(), _Allocator()
-    ctypes.pythonapi.PyMem_GetAllocator(_RAW, ctypes.byref(raw))
-    ctypes.pythonapi.PyMem_GetAllocator(_OBJ, ctypes.byref(own))
-    is_pymalloc = sysconfig.get_config_var("WITH_PYMALLOC") and not os.environ.get("PYTHONMALLOC")
-    if not is_pymalloc or sysconfig.get_config_var("Py_GIL_DISABLED") or raw.ctx or own.ctx:
-        return {}
-    return {False: own, True: _Allocator(None, raw.malloc, raw.calloc, own.realloc, own.free)}
 
 
 def _shared_bytes() -> int:

@@ -137,10 +137,8 @@ class Executor:
         """Abort the transactions of the databases that a new directory has dropped or stopped."""
         if directory is self._directory:
             return
-        before, self._directory = self._directory, directory
+        self._directory = directory
         self.names_version += 1
-        if before is not None and directory.dropped_count > before.dropped_count:
-            self.memory.freed()
         for transaction in self.transactions.all():
             has_begun = transaction.view is not None or transaction.stage is Stage.RUNNING
             database = transaction.database

@@ -15,8 +15,11 @@ then on (``graph/cypher/runtime/budget.py``). So small statements never come her
 stopped. A loan ends when its statement's objects are freed, which is when the memory is.
 
 *Data* is what stays when no statement runs: the graph, its indexes, the log and the program. It is
-measured twice a second, after freed memory was returned to the operating system. Far below the
-limit, that waits for the end of large work.
+measured twice a second, by a *sweep*.
+
+Each sweep first returns freed pages to the operating system, unless the server is at work and far
+below its limit. It collects garbage if there is a sign of some. Nobody tells the pool that memory
+was freed: both chores are only kept to a part of the time, a larger one when memory is short.
 """
 
 from __future__ import annotations
@@ -66,20 +69,12 @@ _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
 _REST_SECONDS_MAX = 5.0
 # While memory is short, garbage is collected so often if the graph has changed.
 _COLLECT_SECONDS = 5.0
-# An idle server touches so much between two sweeps. To return it would only start that anew.
-_IDLE_BYTES = 256 * 1024
 # The most that a byte of the log adds to the data, as far as it can be told beside running queries.
 _DATA_PER_LOG_BYTE = 16
 # What a byte of parameters becomes as Python objects, if they are small maps.
 _DECODED_PER_BYTE = 12
-# Objects are made returnably for some seconds after so much growth between two sweeps, or after so
-# large an entry. Beyond a part of the limit they always are, so that deleting brings room again.
-_GROWING_SECONDS = 2.0
-_GROWING_BYTES = 8 * _MIB
-_LARGE_ENTRY_BYTES = 64 * 1024
-_FILLED_PART = 0.5
-# Below this part of the limit, freed pages stay during those seconds: the work would take them
-# again at once, and each would cost a fault.
+# Below this part of the limit, freed pages stay while there is work: it would take them again at
+# once, and each would cost a fault.
 _AMPLE_PART = 0.125
 # An uncommitted change of one entity.
 _STEP_BYTES = 512
@@ -190,7 +185,6 @@ class MemoryPool:
         self._given_limit = limit_bytes
         self.limit_bytes = limit_bytes or default_limit(process, 1)
         self.measured = Measurement(0, self.limit_bytes, 0)
-        self._swept_stopped = 0
         self.stopped = 0  # transactions, for lack of memory
         self.readers_bytes = 0  # that reader processes hold for this server's queries
         self.log_bytes = 0  # that the state machine has applied
@@ -202,13 +196,11 @@ class MemoryPool:
         self._loans: WeakSet[Loan] = WeakSet()
         self._trim = _Chore(process.trim, clock)
         self._collect = _Chore(process.collect, clock)
-        self._measured_at = self._stopped_at = self._freed_at = -inf
+        self._measured_at = self._stopped_at = -inf
         self._ending: WeakSet[Loan] = WeakSet()  # those of aborted transactions, at the last sweep
-        self._returnably = True  # see ``ProcessMemory.allocate_returnably``
-        self._growing_at = clock()
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
-        self._collected = -inf, 0  # the time and ``log_bytes`` of the last such collection
-        self._swept = 0, 0  # the same at the last sweep
+        self._collected = -inf, 0, 0  # time, ``log_bytes`` and ``stopped``, when memory was short
+        self._swept_log_bytes = 0
         self._peak_bytes = 0  # the most resident bytes at a sweep, since they were last halved
 
     def share_machine(self, servers: int) -> None:
@@ -267,10 +259,6 @@ class MemoryPool:
         if not more_bytes and now - self._measured_at < _MEASURE_SECONDS:
             return
         self._trim.due = True
-        if more_bytes or self.resident_bytes() > self._swept[0] + _GROWING_BYTES:
-            self.expect_growth()
-        if asking.total_bytes >= _LARGE_BYTES:
-            self._freed_at = now
         if self._excess(more_bytes) <= 0:
             self._measured_at = now
             return
@@ -366,24 +354,6 @@ class MemoryPool:
 
     # ----------------------------------------------------------------- from time to time
 
-    def applying(self, entry_bytes: int) -> None:
-        """Count a log entry that is about to be applied, and prepare for a large one."""
-        self.log_bytes += entry_bytes
-        if entry_bytes > _LARGE_ENTRY_BYTES:
-            self.expect_growth()
-            self.freed()
-
-    def expect_growth(self) -> None:
-        """Allocate new objects so that their memory can be returned to the system later."""
-        self._growing_at = self._clock()
-        self._allocate_returnably(True)
-
-    def _allocate_returnably(self, returnably: bool) -> None:
-        with self._mutex:
-            if returnably != self._returnably:
-                self._returnably = returnably
-                self._process.allocate_returnably(returnably)
-
     def release(self) -> None:
         """Return all memory that is not in use, however long that takes."""
         self._collect.due = self._trim.due = True
@@ -394,59 +364,36 @@ class MemoryPool:
         self._collect.run(rest_times)
         self._trim.run(rest_times)
 
-    def freed(self) -> None:
-        """Record that much memory may have been freed, for the next sweeps to return."""
-        self._freed_at = self._clock()
-
     def sweep(self, index: int) -> None:
         """Return freed memory to the system, and measure the data as of log index ``index``."""
         log_bytes, resident = self.log_bytes, self.resident_bytes()
-        self._choose_allocator(resident)
-        self._collect_if_halved(resident)
-        has_moved = abs(resident - self._swept[0]) > _IDLE_BYTES
-        self._trim.due |= has_moved or log_bytes != self._swept[1] or bool(self._loans)
-        self._return_freed(resident)
-        resident = self.resident_bytes()
-        self._swept = resident, log_bytes
+        is_short = resident > LARGE_WRITES_PART * self.limit_bytes
+        rest_times = _REST_TIMES_WHEN_SHORT if is_short else _REST_TIMES
+        self._collect.due |= self._suspects_garbage(resident, is_short)
+        self._collect.run(rest_times)
+        is_idle = log_bytes == self._swept_log_bytes and not self._loans
+        self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
+        self._trim.run(rest_times)
+        resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
         self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
 
-    def _is_calm(self) -> bool:
-        return self._clock() - self._growing_at > _GROWING_SECONDS
-
-    def _choose_allocator(self, resident: int) -> None:
-        if resident > self._swept[0] + _GROWING_BYTES or resident > _FILLED_PART * self.limit_bytes:
-            self.expect_growth()
-        elif self._is_calm() and self.lent_bytes() < _LARGE_BYTES:
-            self._allocate_returnably(False)
-
-    def _collect_if_halved(self, resident: int) -> None:
-        """Have garbage collected after large work, when that takes less time than the work did.
-
-        Only a collection empties Python's lists of free tuples, which then lie all over the heap.
-        """
-        self._peak_bytes = max(self._peak_bytes, resident)
-        if 2 * resident < self._peak_bytes:
-            self._peak_bytes, self._collect.due = resident, True
-
-    def _return_freed(self, resident: int) -> None:
-        short = resident > LARGE_WRITES_PART * self.limit_bytes
-        # A loan that outlasts its transaction is held by a cycle of references. So may be the graph
-        # that a stopped statement read.
-        self._collect.due |= bool(self._ending) or (short and self.stopped > self._swept_stopped)
-        self._swept_stopped = self.stopped
-        # Any cycle may keep an old state of the graph, with an index that was dropped since.
-        when, log_bytes = self._collected
-        if short and log_bytes != self.log_bytes and self._clock() - when > _COLLECT_SECONDS:
-            self._collect.due, self._collected = True, (self._clock(), self.log_bytes)
+    def _suspects_garbage(self, resident: int, is_short: bool) -> bool:
+        """Whether cycles of references, or Python's lists of free objects, may hold much memory."""
+        # After large work, free tuples lie all over the heap, and a collection is cheap.
+        has_halved = 2 * resident < self._peak_bytes
+        self._peak_bytes = resident if has_halved else max(self._peak_bytes, resident)
+        # A loan that outlasts its transaction is held by a cycle.
+        has_outlasted = bool(self._ending)
         self._ending = WeakSet(filter(_is_ending, self._all_loans()))
-        # What large work has freed would count as data until it is returned.
-        after_large_work = self._clock() - self._freed_at < _GROWING_SECONDS
-        self._trim.due |= after_large_work or self._collect.due
-        self._collect.run(_REST_TIMES_WHEN_SHORT if short else _REST_TIMES)
-        if self._is_calm() or resident > _AMPLE_PART * self.limit_bytes:
-            self._trim.run(_REST_TIMES_WHEN_SHORT if short or after_large_work else _REST_TIMES)
+        # So may be an old state of the graph, which a stopped statement read or a write replaced.
+        when, log_bytes, stopped = self._collected
+        is_written = log_bytes != self.log_bytes and self._clock() - when > _COLLECT_SECONDS
+        may_keep_graph = is_short and (is_written or stopped != self.stopped)
+        if may_keep_graph:
+            self._collected = self._clock(), self.log_bytes, self.stopped
+        return has_halved or has_outlasted or may_keep_graph
 
     def _data_bytes(self, resident: int, log_bytes: int) -> int:
         """Tell data from what queries hold: it has grown only as far as the log explains."""

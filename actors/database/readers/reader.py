@@ -277,7 +277,7 @@ class Reader:
             self._lacks_checkpoint = not self._open_checkpoint()
         elif message.entries:
             follower.add(message.entries)
-            self.executor.memory.applying(sum(len(entry.data) for entry in message.entries))
+            self.executor.memory.log_bytes += sum(len(entry.data) for entry in message.entries)
         self._begin_waiting()
         if follower.fetched_index < message.applied or not self._is_current:
             follower.apply_until(follower.fetched_index)

@@ -114,7 +114,6 @@ class Reclaimer:
             cache.bytes_max = min(max(room, most // parts), most)
             if cached > cache.bytes_max + most // parts:
                 cache.clear()
-                self._pool.freed()
 
     def free(self, done: Callable[[], None]) -> None:
         """Free all memory that can be freed, then call ``done``. Callers share the work."""
@@ -222,7 +221,6 @@ class Reclaimer:
         self._current = opened
 
     def _note_large_work(self) -> None:
-        self._pool.freed()
         self._last_due = self._clock() + _CALM_SECONDS
 
     def _want_last_checkpoint(self) -> None:

@@ -63,9 +63,6 @@ IMAGE_CHUNK_BYTES = 256 * 1024
 PAUSE = 3.0
 PAUSE_SECONDS_MAX = 0.5
 PIECE_SECONDS_MIN = 0.0005
-# After a checkpoint of so many bytes of log and blocks, freed memory is returned without delay.
-# Smaller ones come every few seconds, and each return visits all free pages of the heap.
-MUCH_FREED_BYTES = 4 * 2**20
 # How often to check whether HNSW indexes are worth saving, and the pause after a failure.
 NEIGHBOURS_SECONDS = 5.0
 NEIGHBOURS_RETRY_SECONDS = 600.0
@@ -293,7 +290,6 @@ class MachineThread:
         self.may_have_followers = True  # so the log keeps some entries behind a snapshot
         self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
         self._paused_seconds = 0.0  # in the snapshot that is being written
-        self._freed_bytes = 0  # by that snapshot, at least
         self.worker = new_worker("machine", on_failure, self._turn)
         databases = machine.replica.databases
         self.adoption = Adoption(databases, snapshots.blocks, self.worker.submit, clock)
@@ -466,7 +462,7 @@ class MachineThread:
         self._snapshot_did_not_fit = False
         if isinstance(self.machine, WitnessMachine):
             self._saving, self._is_owed = True, False
-            self._freed_bytes = self._compaction.begin()
+            self._compaction.begin()
             self.machine.fetch(max(self._compaction.halfway, self._wanted), self._fetched)
             return
         captured = self.machine.replica.capture()
@@ -474,7 +470,7 @@ class MachineThread:
             self._awaits_whole = True
             return
         self._saving, self._is_owed = True, False
-        self._freed_bytes = self._compaction.begin()
+        self._compaction.begin()
         self._dropped_count = replica.databases.dropped_count
         self._spawn("snapshot", partial(self._save, *captured))
 
@@ -491,9 +487,8 @@ class MachineThread:
             if written is None:
                 self.worker.submit(partial(self._saved, meta))
             else:
-                self._freed_bytes += written.new_bytes
                 reopened = self.adoption.reopen(roots, written)
-                done = partial(self._saved, meta, has_reopened=bool(reopened))
+                done = partial(self._saved, meta)
                 self.worker.submit(partial(self.adoption.begin, roots, written, reopened, done))
         except NoDiskRoom:
             self.worker.submit(partial(self._given_up, meta.index))
@@ -532,13 +527,10 @@ class MachineThread:
 
         return rest
 
-    def _saved(self, meta: SnapshotMeta, *, has_reopened: bool = False) -> None:
+    def _saved(self, meta: SnapshotMeta) -> None:
         self._saving, self._has_image = False, not meta.is_checkpoint
         self.saved_count += 1
         self.machine.replica.restore_parts.adopt(self._snapshots.blocks.base)
-        has_freed_much = has_reopened or self._freed_bytes >= MUCH_FREED_BYTES
-        if has_freed_much or self.is_short or self._has_image:
-            self.machine.executor.memory.freed()
         newest = self._snapshots.newest()
         self._compaction.at(meta.index, self._snapshots.size(newest) if newest is not None else 0)
         archiving, archived = self.machine.archiving, self.machine.replica.archived.index
@@ -608,7 +600,6 @@ class MachineThread:
             try:
                 if not (self._snapshots.meta(name).is_checkpoint or memory.has_room_for_graph()):
                     raise Restart("its memory limit has no room for a snapshot beside its graph")
-                memory.expect_growth()
                 saved = self.saved_indexes
                 meta, roots = self._snapshots.read(name, saved, graphs=replica.loads_graphs)
                 membership = meta.decoded_membership()

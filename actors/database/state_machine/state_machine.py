@@ -138,7 +138,7 @@ class StateMachine:
             staged = self.replica.staged.size
             is_end = staged and log_commands.is_staged_transactions(entry.data)
             size = len(entry.data) + (staged if is_end else 0)
-            self.executor.memory.applying(size)
+            self.executor.memory.log_bytes += size
             self.watch.applying(size)
             speculation = self._apply_one(entry)
             if speculation is not None:
@@ -281,8 +281,8 @@ class StateMachine:
         if databases.branched or len(databases.open) > limits.OPEN_DATABASES_MIN:
             in_use = {transaction.database for transaction in self.executor.transactions.all()}
             seconds = -inf if all_branches else limits.DATABASE_IDLE_SECONDS
-            if databases.close_branches(now, in_use, seconds) + databases.close_idle(now, in_use):
-                self.executor.memory.freed()
+            databases.close_branches(now, in_use, seconds)
+            databases.close_idle(now, in_use)
 
     # ----------------------------------------------------------------- other servers
 

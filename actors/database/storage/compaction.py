@@ -153,12 +153,11 @@ class Compaction:
         """Whether no snapshot covers the log up to ``index``."""
         return self._snapshot_index < index
 
-    def begin(self) -> int:
-        """Reset the counts, because a snapshot is being written. Returns the bytes of its log."""
+    def begin(self) -> None:
+        """Reset the counts, because a snapshot is being written."""
         self.is_in_burst |= self.work_seconds >= REPLAY_SECONDS
-        size, self._bytes, self.work_seconds = self._bytes, 0, 0.0
+        self._bytes, self.work_seconds = 0, 0.0
         self._due = self._threshold
-        return size
 
     def at(self, index: int, size: int = 0) -> None:
         """Record a snapshot of ``index`` that was saved, or came from the leader."""

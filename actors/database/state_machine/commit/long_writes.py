@@ -247,8 +247,8 @@ class LongWrites:
                 attempt.encoded = encode(attempt.write_set)
                 attempt.work = inf if attempt.write_set.has_schema else _work(attempt.write_set)
                 # The head is not compacted meanwhile, and the next long write may begin at once.
-                if write.context.database.gains_by_compacting(root) and compact(root):
-                    self._executor.memory.freed()
+                if write.context.database.gains_by_compacting(root):
+                    compact(root)
                 attempt.branch = Branch(root, attempt.write_set)
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()

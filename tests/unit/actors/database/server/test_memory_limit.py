@@ -275,15 +275,16 @@ def test_freed_memory_is_returned_before_anybody_is_stopped() -> None:
 
 
 @pytest.mark.parametrize(("freed_mib", "kept_mib"), [(2, 2), (5, 0)])
-def test_freed_pages_stay_during_large_writes_while_memory_is_ample(
+def test_freed_pages_stay_during_work_while_memory_is_ample(
     freed_mib: int, kept_mib: int
 ) -> None:
     cluster = limited_cluster()
     leader = cluster.leader()
-    leader.machine.executor.memory.applying(MIB)
+    loan = leader.machine.executor.memory.borrow(None)
     leader.memory.freed_mib = freed_mib
     cluster.pass_time(1.0)
     assert leader.memory.freed_mib == kept_mib
+    del loan
     cluster.pass_time(2.0)
     assert leader.memory.freed_mib == 0
 

@@ -45,9 +45,7 @@ class FakeMachine:
     def __init__(self) -> None:
         self.replica = Replica()
         self.archiving = SimpleNamespace(lost=0)
-        memory = SimpleNamespace(
-            has_room_for_graph=lambda: True, expect_growth=lambda: None, freed=lambda: None
-        )
+        memory = SimpleNamespace(has_room_for_graph=lambda: True)
         self.executor = SimpleNamespace(memory=memory)
 
     def apply(self, entries: list[Entry]) -> None:
