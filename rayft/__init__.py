@@ -7,9 +7,14 @@ The public names are loaded at their first use. Servers and commands import this
 their way to ``rayft.actors``, and would otherwise load the whole client at each start.
 """
 
+import sys as _sys
 from typing import TYPE_CHECKING
 
-from rayft.actors.platform import pickled_names as _pickled_names  # noqa: F401  # for old pickles
+from rayft import actors as _actors
+
+# For the pickles of earlier releases: see ``former/__init__.py``.
+_sys.path.append(f"{__path__[0]}/former")
+_actors.__path__.append(f"{__path__[0]}/former/actors")
 
 if TYPE_CHECKING:
     from rayft.actors.tools.client.public_names import (

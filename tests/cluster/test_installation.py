@@ -41,6 +41,7 @@ def expected() -> set[str]:
     files = (
         below(ROOT, "actors/database/gateway/page/*") | below(ROOT / "rayft", "*.py") | {"py.typed"}
     )
+    files |= below(ROOT / "rayft", "former/**/*.py")
     for top in ("actors", "bolt", "graph"):
         files |= below(ROOT, f"{top}/**/*.py")
     return {f"rayft/{name}" for name in files} | below(ROOT / "compat", "**/*.py")
@@ -92,8 +93,6 @@ def test_an_editable_installation_of_a_release_after_git_pull(tmp_path: Path) ->
     source.rename(tmp_path / "former")
     copy_of_checkout(source)
     assert "--server_id" in run(python.with_name("memgraph_ha"), "--help", directory=tmp_path)
-    # As a worker of a command that still runs.
-    run(python, "-c", "from actors.server_actor import ServerActor", directory=tmp_path)
     pip_install(python, "--editable", source)
     assert "--server_id" in run(python.with_name("rayft"), "--help", directory=tmp_path)
     check_commands(python, tmp_path / "elsewhere")

@@ -26,8 +26,8 @@ from running import ROOT, SERVERS, Command, Commands, connect, eventually, value
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
-RELEASES = [pytest.param(commit, marks=pytest.mark.slow) for commit in ("ee5872e", "f5bc10c")]
-RELEASES += ["4560a8f"]
+LAST_RELEASE = "4560a8f"
+EARLIER_RELEASES = ("ee5872e", "f5bc10c")
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
 PAUSE_SECONDS = 0.1  # between two writes of a client: more would only slow the restarts down
@@ -115,13 +115,14 @@ class Load:
             thread.join()
 
 
-@pytest.fixture(params=RELEASES)
+@pytest.fixture
 def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Installation]:
     """With the released version installed."""
     with Installation(copy_of_release(request.param, tmp_path / "release"), tmp_path) as place:
         yield place
 
 
+@pytest.mark.parametrize("place", [LAST_RELEASE], indirect=True)
 @pytest.mark.timeout(600)  # two wheels are built and installed, and each host starts twice
 def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
     wheel = build_wheel(copy_of_checkout(tmp_path / "source"))
@@ -158,6 +159,26 @@ def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
         with commands.driver(server) as driver, driver.session() as session:
             found = {writer: sorted(numbers) for writer, numbers in values(session, query)}
         assert found == {writer: list(range(n)) for writer, n in load.written.items()}
+    commands.stop_all()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("place", EARLIER_RELEASES, indirect=True)
+@pytest.mark.timeout(600)
+def test_an_earlier_release_is_upgraded_by_a_stop(place: Installation, tmp_path: Path) -> None:
+    wheel = build_wheel(copy_of_checkout(tmp_path / "source"))
+    commands = Commands(place, "--allow_user_functions")
+    commands.start_all()
+    run(place, REGISTER, commands)
+    pip_install(place.python, wheel)
+    assert commands.running.pop(3).stop() == 0
+    newer = commands.start(3)
+    newer.wait_for("runs a release before 0.3.0")
+    assert commands.running.pop(3).wait() != 0
+    commands.stop_all()
+    commands.start_all()
+    assert versions(commands) == dict.fromkeys(SERVERS, VERSION)
+    assert run(place, CALL, commands) == "False, NodeTrue"
     commands.stop_all()
 
 

@@ -21,13 +21,10 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from rayft.actors.database.execution.engine_factory import GraphReader
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
-from rayft.actors.database.gateway.gateway_actor import GatewayActor
 from rayft.actors.database.rpc.bridge import RemoteActor
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.server.server_actor import ServerActor
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.backup_file import BackupHead
-from rayft.actors.launch.released_task import _run
 from rayft.actors.platform.pickled_names import use_released_names
 from rayft.actors.tools.backup.files import BackupRefused
 from rayft.graph.algorithms.catalogue import Job
@@ -90,7 +87,6 @@ def samples() -> dict[str, Any]:
             1, (1, 2, 3), "/data", 4, 5, 6, 7, 8, 9, "10.0.0.1:7001", 10, 14.0, queries, 2
         ),
         "BoltSettings": bolt,
-        "actors": (ServerActor, GatewayActor, _run),
         "Job": Job("pageRank", None, {"damping": 0.85}, frozenset({"score"})),  # type: ignore[arg-type]
         "Record": rayft.Record({"a": 0, "b": 1}, [1, "two"]),
         "BackupHead": BackupHead("0123", 1, 2, "ab", 3, 4, "2026-01-01T00:00:00Z", 5),

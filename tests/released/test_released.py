@@ -29,7 +29,8 @@ from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.snapshots import SnapshotStore
-from rayft.actors.platform.pickled_names import NAMES, loads
+from rayft.actors.platform.pickled_names import BETWEEN_SERVERS as MODULES
+from rayft.actors.platform.pickled_names import loads
 from rayft.graph.storage.digest import digest
 from tests.released.samples import samples
 
@@ -68,12 +69,14 @@ class Names(pickle.Unpickler):
 
     def find_class(self, module: str, name: str) -> Any:
         self.found.add((module, name))
-        return super().find_class(NAMES.get(module, {}).get(name, module), name)
+        return super().find_class(MODULES.get(module, {}).get(name, module), name)
 
 
 def pickles(release: str) -> dict[str, bytes]:
     texts: dict[str, str] = json.loads((HERE / release / "pickles.json").read_text())
-    return {name: base64.b85decode(text) for name, text in texts.items()}
+    # Servers before 0.3.0 give no tasks to this version, and the classes of actors are imported.
+    unused = {"actors"} | ({"task", "Job"} if release in ("ee5872e", "f5bc10c") else set())
+    return {name: base64.b85decode(text) for name, text in texts.items() if name not in unused}
 
 
 @each_release
@@ -110,10 +113,8 @@ def test_servers_write_the_names_of_the_releases_beside_files_of_the_user(tmp_pa
 
 
 SAVED = """
-try:
-    import graph
-except ModuleNotFoundError:
-    result = [pickle.dumps(pickle.loads(one)) for one in data]
+result = [pickle.dumps(pickle.loads(one)) for one in data]
+assert not [finder for finder in sys.meta_path if type(finder).__module__.startswith("rayft")]
 """
 
 
@@ -142,13 +143,22 @@ def test_the_users_packages_stay_the_users(tmp_path: Path) -> None:
     assert program(OWN_PACKAGES, tmp_path) == ("user", "user", None)
 
 
-def test_the_task_of_an_old_server_gives_its_result_or_its_own_error() -> None:
-    task = loads(pickles("f5bc10c")["actors"])[2]
-    job = loads(pickles("f5bc10c")["task"])
-    columns, _ = task(job, 10**6)
-    assert list(columns["score"]) == [0, 1, 0]
-    sent = cloudpickle.dumps(task(job, 1))
-    assert b"rayft" not in sent and b"graph.errors" in sent and b"LimitError" in sent
+def test_a_stored_function_finds_old_names_beside_packages_of_the_user(tmp_path: Path) -> None:
+    for name in ("actors", "graph"):
+        (tmp_path / f"{name}.py").write_text("raise SystemExit('a file of the user was run')")
+    text = "from rayft.actors.platform.pickled_names import loads\nresult = loads(data)"
+    assert program(text, tmp_path, pickles("f5bc10c")["classes"]) == samples()["classes"]
+
+
+def test_a_new_worker_runs_the_task_of_a_server_of_the_last_release() -> None:
+    """Ray imports the task's module before anything else of Rayft."""
+    text = (
+        "from rayft.actors.execution.algorithms import _run; import pickle, sys; "
+        "print(*_run(pickle.load(sys.stdin.buffer), 10**6)[0]['score'])"
+    )
+    job = pickles("4560a8f")["task"]
+    done = subprocess.run([sys.executable, "-c", text], input=job, capture_output=True, timeout=120)
+    assert done.stdout.split() == [b"0.0", b"1.0", b"0.0"], done.stderr.decode()
 
 
 def test_the_version_is_above_those_of_all_releases() -> None:

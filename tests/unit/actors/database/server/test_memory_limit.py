@@ -275,9 +275,7 @@ def test_freed_memory_is_returned_before_anybody_is_stopped() -> None:
 
 
 @pytest.mark.parametrize(("freed_mib", "kept_mib"), [(2, 2), (5, 0)])
-def test_freed_pages_stay_during_work_while_memory_is_ample(
-    freed_mib: int, kept_mib: int
-) -> None:
+def test_freed_pages_stay_during_work_while_memory_is_ample(freed_mib: int, kept_mib: int) -> None:
     cluster = limited_cluster()
     leader = cluster.leader()
     loan = leader.machine.executor.memory.borrow(None)

@@ -1,0 +1,3 @@
+"""Names in pickles of release 0.3.0."""
+
+from rayft.actors.database.storage.backup_file import BackupHead
