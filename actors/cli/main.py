@@ -204,10 +204,13 @@ class Shutdown:
 def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
     """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again."""
     from rayft.actors.launch import ray_node
+    from rayft.actors.platform import ray_patches
 
+    if plan.queries.server_bytes_max:  # for all that Ray starts: see ``process_memory.py``
+        os.environ.setdefault("PYTHONMALLOC", "malloc")
     if embedded := _is_embedded(plan):
         ray_node.prepare_embedded()
-    ray_node.on_sigterm_during_start(_give_up_start)
+    ray_patches.on_sigterm_during_start(_give_up_start)
     stopped = shutdown.stopped
     node: ray_node.RayNode | None = None
     end = End.STOPPED

@@ -26,7 +26,6 @@ import time
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
-from functools import partial
 from math import inf
 from pathlib import Path
 from typing import Any
@@ -35,11 +34,11 @@ from rayft.actors.base.addresses import write_host_port
 from rayft.actors.base.config import Member, is_loopback
 from rayft.actors.base.errors import RayftError
 from rayft.actors.launch.former_nodes import sign_off_former_nodes
-from rayft.actors.launch.lean_ray import PARENT, leave_out_dashboard
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
-from rayft.actors.launch.worker_start import JOB_FILE
+from rayft.actors.platform import ray_patches
 from rayft.actors.platform.pickled_names import use_released_names
+from rayft.actors.platform.worker_start import JOB_FILE
 
 __all__ = [
     "NAMESPACE",
@@ -49,7 +48,6 @@ __all__ = [
     "connect_ray",
     "is_running",
     "node_of_host",
-    "on_sigterm_during_start",
     "prepare_embedded",
     "start_embedded",
     "stop_ray",
@@ -100,26 +98,12 @@ _PATIENT = {
 }
 
 
-def on_sigterm_during_start(end: Callable[[], None]) -> None:
-    """Have Ray install ``end`` as its handler of SIGTERM. ``end`` must not return or raise.
-
-    Ray's own handlers raise SystemExit. If Ray's binary part is only half set up then, the process
-    aborts.
-    """
-    from ray._private import utils
-
-    def install(_handler: Any) -> None:
-        signal.signal(signal.SIGTERM, lambda *_: end())
-
-    vars(utils)["set_sigterm_handler"] = install
-
-
 def prepare_embedded() -> None:
     """Configure a private Ray, and start its fork server. Call this before Ray is imported."""
     _set(_COMMON)
     _set({"RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"})
     choose_token_for_embedded()
-    leave_out_dashboard(alone=True)
+    ray_patches.patch_nodes(alone=True)
 
 
 def start_embedded(servers: int) -> None:
@@ -129,10 +113,7 @@ def start_embedded(servers: int) -> None:
         RayftError: it does not start.
     """
     import ray
-    from ray._private import ray_constants
 
-    # What the variable says, in case Ray was imported before it was set.
-    ray_constants.ENABLE_RAY_CLUSTER = False
     for tries_left in reversed(range(NODE_START_TRIES)):
         try:
             _init_embedded(servers)
@@ -145,27 +126,19 @@ def start_embedded(servers: int) -> None:
 
 def _init_embedded(servers: int) -> None:
     import ray
-    from ray._private import parameter
 
-    usual = parameter.RayParams
-    # ``ray.init`` has no options against an autoscaler and a reader of logs, as ``ray start`` has.
-    without: dict[str, Any] = {"no_monitor": True, "include_log_monitor": False}
-    vars(parameter)["RayParams"] = partial(usual, **without)
-    try:
-        ray.init(
-            address="local",  # not the one that ``ray start`` left a note of
-            num_cpus=max(2, servers),
-            object_store_memory=OBJECT_STORE_BYTES,
-            include_dashboard=False,
-            namespace=NAMESPACE,
-            log_to_driver=False,
-            logging_level=logging.ERROR,
-            configure_logging=True,
-            job_config=_job(),
-            _node_ip_address="127.0.0.1",
-        )
-    finally:
-        vars(parameter)["RayParams"] = usual
+    ray.init(
+        address="local",  # not the one that ``ray start`` left a note of
+        num_cpus=max(2, servers),
+        object_store_memory=OBJECT_STORE_BYTES,
+        include_dashboard=False,
+        namespace=NAMESPACE,
+        log_to_driver=False,
+        logging_level=logging.ERROR,
+        configure_logging=True,
+        job_config=_job(),
+        _node_ip_address="127.0.0.1",
+    )
 
 
 def connect_ray(address: str | None = None, **options: Any) -> None:
@@ -193,9 +166,7 @@ def connect_ray(address: str | None = None, **options: Any) -> None:
             f"No Ray cluster can be joined at {address or 'this host'}: {error}. Start it first "
             "(ray up cluster.yaml, or memgraph_ha --server_id on each host)."
         ) from error
-    # Ray listens for messages of its head, which nobody here reads. While the head is away the
-    # thread that listens keeps a whole processor busy; so it ends when the connection breaks.
-    ray._private.worker.global_worker.threads_stopped.set()
+    ray_patches.stop_listening_to_head()
 
 
 def _job() -> Any:
@@ -307,7 +278,7 @@ class RayNode:
             environment["RAY_gcs_storage"] = "rocksdb"
             environment["RAY_gcs_storage_path"] = str(gcs_directory)
         # No preexec_fn: gRPC would start threads in the fork, which abort when its files close.
-        environment[PARENT] = str(os.getpid())
+        environment[ray_patches.PARENT] = str(os.getpid())
         with output.open("wb") as file:
             process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell
                 command,
@@ -414,7 +385,7 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
         sys.executable,
         "-P",  # no file of the working directory takes the place of a module
         "-m",
-        "rayft.actors.launch.lean_ray",  # Ray's own command
+        "rayft.actors.platform.ray_patches",  # Ray's own command
         "start",
         "--block",
         "--disable-usage-stats",
@@ -424,15 +395,24 @@ def _command(member: Member, head: Member, temporary: Path, mark: str) -> list[s
         "--num-cpus=1",
         f"--object-store-memory={OBJECT_STORE_BYTES}",
         f"--resources={json.dumps({mark: 1})}",
-        # Any free port for workers and Ray Client: an RPC port in Ray's default ranges for these
-        # (10001 to 19999) would be refused.
+        # Any free port for workers and the agent: an RPC port in Ray's default range for workers
+        # (10002 to 19999) would be refused, and several nodes may share a host.
+        "--dashboard-agent-listen-port=0",
         "--min-worker-port=0",
         "--max-worker-port=0",
     ]
     if member.server_id == head.server_id:
         own = ["--include-dashboard=false", "--no-monitor"]  # nobody scales this cluster
+        # A Ray without patches serves Ray Client, and ends if that port is taken.
+        own.append(f"--ray-client-server-port={_free_port()}")
         return [*command, "--head", f"--port={member.rpc_port}", *own]
     return [*command, f"--address={_gcs_address(head)}", f"--node-manager-port={member.rpc_port}"]
+
+
+def _free_port() -> int:
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return int(probe.getsockname()[1])
 
 
 def _gcs_address(head: Member) -> str:
@@ -477,8 +457,4 @@ def _ask_for_token() -> None:
     """Switch on Ray's token, without which anybody at its ports could run code here."""
     if not os.environ.get("RAY_AUTH_MODE"):
         os.environ["RAY_AUTH_MODE"] = "token"
-        if "ray" in sys.modules:  # it read its environment when the caller's program imported it
-            import ray
-
-            raylet: Any = ray._raylet
-            raylet.Config.initialize("")  # reads it again, as Ray's own ``ray.init`` does
+        ray_patches.reread_environment()

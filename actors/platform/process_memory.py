@@ -1,13 +1,13 @@
 """The memory of this process and of its machine: how much there is, and how to give some back.
 
-A server allocates as any Python program does: small objects by Python's own allocator, and all else
-by ``malloc``. That is jemalloc where the process was started with it (``jemalloc.py``), and else
-that of the C library. A server asks it to return its free pages. It uses a single arena, which
-costs nothing where one thread runs at a time.
+A server has one allocator for Python's objects, which the command chooses before the start
+(``PYTHONMALLOC``). Python's own is the fastest, but it returns a block of a MiB only when all
+objects in it are free, so a few survivors of a large query hold on to many. With ``--memory_limit``
+objects therefore come from ``malloc``, where a survivor holds on to a few pages at most.
 
-Python returns a block of a MiB only when all objects in it are free, so a few survivors of a large
-query can hold on to many. ``PYTHONMALLOC=malloc`` avoids that, but small transactions then take
-about a fifth more processor time. So it is left to the operator.
+``malloc`` is jemalloc where the process was started with it (``jemalloc.py``), and else that of the
+C library. A server asks it to return its free pages. It uses a single arena, which costs nothing
+where one thread runs at a time.
 
 A server has no transparent huge pages. NumPy asks for them under large arrays, and that outlasts an
 array. Linux would then fill 2 MiB around each survivor again, after they were returned.

@@ -7,7 +7,7 @@ import json
 import pytest
 import yaml
 
-from rayft.actors.launch.worker_forks import can_fork_workers
+from rayft.actors.platform.ray_patches import can_fork_workers
 from tests.cluster.running import eventually
 from tests.hosts import Rig, why_not
 from tests.hosts.cluster import RPC_PORT, RayCluster

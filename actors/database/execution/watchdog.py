@@ -17,7 +17,6 @@ the first, comes a long time later, and none comes for a call that is not on its
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import sys
 import threading
@@ -27,6 +26,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from types import FrameType
 from typing import TypeVar
+
+from rayft.actors.platform.async_exceptions import raise_in_thread
 
 __all__ = ["Watchdog"]
 
@@ -141,11 +142,7 @@ class Watchdog:
                         watched.check()
                     except Exception as reason:
                         watched.reason, watched.raised_at = reason, now
-                        _raise_in(thread, _Stopped)
-
-
-def _raise_in(thread: int, kind: type[BaseException]) -> None:
-    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(kind))
+                        raise_in_thread(thread, _Stopped)
 
 
 def _take_back(me: int) -> None:
@@ -155,7 +152,7 @@ def _take_back(me: int) -> None:
     and Python 3.11 then hangs in the first function that is traced or profiled.
     """
     with suppress(_TakenBack):
-        _raise_in(me, _TakenBack)
+        raise_in_thread(me, _TakenBack)
         time.sleep(0)  # it has arrived by the end of this call
 
 

@@ -14,7 +14,8 @@ import pytest
 import ray
 
 from rayft.actors.database.rpc.bridge import bridge_secret
-from rayft.actors.launch import lean_ray, quiet_agent, ray_node
+from rayft.actors.launch import ray_node
+from rayft.actors.platform import quiet_agent, ray_patches
 
 RAY = Path(ray.__file__).parent
 SOURCES = {
@@ -29,9 +30,7 @@ NAMES = {
     "ray._private.node:Node.start_api_server": (),
     "ray._private.node:Node.start_ray_client_server": (),
     "ray._private.parameter:RayParams": ("no_monitor", "include_log_monitor"),
-    "ray._private.ray_constants:ENABLE_RAY_CLUSTER": (),
     "ray._private.services:start_ray_process": ("command",),
-    "ray._private.utils:get_dashboard_dependency_error": (),
     "ray._private.utils:set_sigterm_handler": (),
     "ray._private.worker:WORKER_MODE": (),
     "ray._private.worker:_post_init_hooks": (),
@@ -87,8 +86,8 @@ def test_ray_reads_each_setting() -> None:
 
 def test_ray_starts_a_node_with_the_words_that_are_replaced() -> None:
     source = (RAY / "_private/services.py").read_text("utf-8")
-    words = [lean_ray._AGENT, lean_ray._SESSION, lean_ray._NODE, lean_ray._WORKERS]
-    words += [lean_ray._ENVIRONMENTS, quiet_agent.ADDRESS, quiet_agent.PORT]
+    words = [ray_patches._AGENT, ray_patches._SESSION, ray_patches._NODE, ray_patches._WORKERS]
+    words += [ray_patches._ENVIRONMENTS, quiet_agent.ADDRESS, quiet_agent.PORT]
     assert [word for word in words if word not in source] == []
     assert (RAY / "_private/workers/default_worker.py").exists()
     assert ray_node.TIMED_OUT in (RAY / "_private/node.py").read_text("utf-8")

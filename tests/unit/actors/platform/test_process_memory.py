@@ -9,8 +9,8 @@ import sys
 import pytest
 from ray._private.services import JEMALLOC_SO
 
-from rayft.actors.launch.jemalloc import with_jemalloc
 from rayft.actors.platform import process_memory
+from rayft.actors.platform.jemalloc import with_jemalloc
 
 PROGRAM = """
 import runpy, sys

@@ -427,7 +427,7 @@ def test_the_watchdog_raises_nothing_inside_the_engine(monkeypatch: pytest.Monke
     cancelled = threading.Event()
     raised: list[Any] = []
     inside: list[int] = []
-    monkeypatch.setattr(watchdog_module, "_raise_in", lambda *call: raised.append(call))
+    monkeypatch.setattr(watchdog_module, "raise_in_thread", lambda *call: raised.append(call))
     with pytest.raises(LimitError, match="terminated"):
         _run_with(stubborn, "CALL f()", authorize=authorize, cancelled=cancelled.is_set)
     assert inside == [0]

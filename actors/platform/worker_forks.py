@@ -2,8 +2,6 @@
 
 A worker that starts by itself spends about two seconds of a processor on importing Ray and the
 database, and a host starts two of them for each server. Forks take milliseconds, and share memory.
-An older Ray reads a worker's environment only once, when it is imported, so its workers start by
-themselves; so do those of macOS, where libraries in use may not survive a fork.
 
 As a program, this module is that process, the fork server. It is started before the node, and
 imports while Ray starts. Ray runs a command for each worker (``worker_start.py`` here), which hands
@@ -28,15 +26,12 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 from importlib import import_module
-from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-from rayft.actors.launch.jemalloc import shipped_with_ray, with_jemalloc
+from rayft.actors.platform.jemalloc import shipped_with_ray, with_jemalloc
 
-__all__ = ["PREPARED", "ForkServer", "can_fork_workers"]
-
-RAY_THAT_FORKS = (2, 61)  # the first that was tried so
+__all__ = ["PREPARED", "ForkServer"]
 
 PREPARED = (
     "ray._private.workers.default_worker",
@@ -54,12 +49,6 @@ REQUEST_SECONDS_MAX = 5.0
 REQUEST_BYTES_MAX = 4 * 2**20
 STANDARD_FILES = 3
 FILES_MAX = 1024
-
-
-def can_fork_workers() -> bool:
-    """Whether this host's Ray and system allow it."""
-    ray = version("ray").split(".")
-    return sys.platform == "linux" and (int(ray[0]), int(ray[1])) >= RAY_THAT_FORKS
 
 
 class ForkServer:

@@ -11,15 +11,14 @@ from pathlib import Path
 
 import pytest
 
-import rayft.actors.launch
-from rayft.actors.launch import worker_forks
-from rayft.actors.launch.worker_forks import ForkServer
-from rayft.actors.launch.worker_start import worker_command
+import rayft.actors.platform
+from rayft.actors.platform.worker_forks import ForkServer
+from rayft.actors.platform.worker_start import worker_command
 from tests.cluster.running import eventually
 
-START = Path(rayft.actors.launch.__file__).parent / "worker_start.py"
+START = Path(rayft.actors.platform.__file__).parent / "worker_start.py"
 STARTS_AND_ENDS = """
-from rayft.actors.launch.worker_forks import ForkServer
+from rayft.actors.platform.worker_forks import ForkServer
 print(ForkServer([]).process.pid)
 """
 WORKER = """
@@ -134,15 +133,3 @@ def test_without_a_fork_server_ray_starts_the_worker(tmp_path):
 )
 def test_only_workers_without_an_environment_of_their_own_are_forked(arguments, command):
     assert worker_command(arguments) == command
-
-
-@pytest.mark.parametrize(
-    ("ray", "system", "can"),
-    [("2.61.0", "linux", True), ("2.57.0", "linux", False), ("2.61.0", "darwin", False)],
-)
-def test_which_hosts_fork_workers(
-    monkeypatch: pytest.MonkeyPatch, ray: str, system: str, can: bool
-) -> None:
-    monkeypatch.setattr(worker_forks, "version", lambda package: ray)
-    monkeypatch.setattr("sys.platform", system)
-    assert worker_forks.can_fork_workers() is can

@@ -8,7 +8,7 @@ import sys
 import pytest
 from ray._private.services import JEMALLOC_SO
 
-from rayft.actors.launch.jemalloc import shipped_with_ray, with_jemalloc
+from rayft.actors.platform.jemalloc import shipped_with_ray, with_jemalloc
 
 pytestmark = pytest.mark.skipif(JEMALLOC_SO is None, reason="this Ray has no jemalloc")
 

@@ -9,18 +9,38 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-import rayft.actors.launch
-from rayft.actors.launch.lean_ray import with_quiet_agent
-from rayft.actors.launch.quiet_agent import DASHBOARD_PORTS, ENVIRONMENT_PORTS
+import pytest
+
+from rayft.actors.platform import ray_patches
+from rayft.actors.platform.quiet_agent import DASHBOARD_PORTS, ENVIRONMENT_PORTS
+from rayft.actors.platform.ray_patches import with_quiet_agent
 from tests.cluster.running import eventually
 
-LAUNCH = Path(rayft.actors.launch.__file__).parent
-IDLE = ["-I", "-S", str(LAUNCH / "quiet_agent.py"), "--idle", "/tmp/a b", "17"]
+PLATFORM = Path(ray_patches.__file__).parent
+IDLE = ["-I", "-S", str(PLATFORM / "quiet_agent.py"), "--idle", "/tmp/a b", "17"]
 
 
 class Forks:
     def listen(self, path):
         return path
+
+
+@pytest.mark.parametrize(
+    ("ray", "system", "wanted", "patched", "forks"),
+    [
+        ("2.61.3", "linux", "", True, True),
+        ("2.57.0", "linux", "", True, False),
+        ("2.61.0", "darwin", "", True, False),
+        ("2.62.0", "linux", "", False, False),
+        ("3.0.0.dev0", "linux", "", False, False),
+        ("2.61.0", "linux", "0", False, False),
+    ],
+)
+def test_which_ray_is_patched(monkeypatch, ray, system, wanted, patched, forks) -> None:
+    monkeypatch.setattr(ray_patches, "version", lambda package: ray)
+    monkeypatch.setattr("sys.platform", system)
+    monkeypatch.setenv("RAYFT_PATCH_RAY", wanted)
+    assert (ray_patches.is_patched(), ray_patches.can_fork_workers()) == (patched, forks)
 
 
 def test_a_node_gets_another_agent_and_workers_that_are_forked() -> None:
@@ -36,7 +56,7 @@ def test_a_node_gets_another_agent_and_workers_that_are_forked() -> None:
     name, _, command = workers.partition("=")
     assert name == "--python_worker_command"
     usual = ["setup_worker.py", "default_worker.py", "--x=1"]
-    start = ["-I", "-S", str(LAUNCH / "worker_start.py"), "/tmp/a b/sockets/workers_17"]
+    start = ["-I", "-S", str(PLATFORM / "worker_start.py"), "/tmp/a b/sockets/workers_17"]
     assert shlex.split(command)[1:] == [*start, *usual]
 
 

@@ -1,0 +1,12 @@
+"""The only way to stop a user's Python function that loops in a thread (``watchdog.py``)."""
+
+from __future__ import annotations
+
+import ctypes
+
+__all__ = ["raise_in_thread"]
+
+
+def raise_in_thread(thread: int, kind: type[BaseException]) -> None:
+    """Have the thread with this identifier raise ``kind`` before its next instruction."""
+    ctypes.pythonapi.PyThreadState_SetAsyncExc(ctypes.c_ulong(thread), ctypes.py_object(kind))

@@ -1,0 +1,167 @@
+"""Every change that Rayft makes to Ray's code or private state. ``DESIGN.md`` has their gains.
+
+Rayft works without all of them. They are applied only to the versions of Ray that they were tried
+with, and not if ``RAYFT_PATCH_RAY`` is 0.
+
+As a program, this module is Ray's own command (``ray start ...``) with these changes.
+"""
+
+from __future__ import annotations
+
+import os
+import shlex
+import signal
+import subprocess
+import sys
+from collections.abc import Callable
+from functools import partial
+from importlib.metadata import version
+from pathlib import Path
+from typing import Any
+
+from rayft.actors.platform.prctl import end_with_parent
+from rayft.actors.platform.quiet_agent import ADDRESS, DASHBOARD_PORTS, ENVIRONMENT_PORTS, PORT
+from rayft.actors.platform.worker_forks import PREPARED, ForkServer
+
+__all__ = [
+    "PARENT",
+    "can_fork_workers",
+    "is_patched",
+    "on_sigterm_during_start",
+    "patch_nodes",
+    "reread_environment",
+    "stop_listening_to_head",
+    "with_quiet_agent",
+]
+
+OLDEST_RAY, NEWEST_RAY = (2, 57), (2, 61)
+RAY_THAT_FORKS = (2, 61)  # an older one reads a worker's environment only when it is imported
+PARENT = "RAYFT_NODE_PARENT"  # the variable with the id of the process that a node ends with
+_HERE = Path(__file__).parent
+_AGENT = "--dashboard_agent_command="
+_SESSION = "--session_dir="
+_NODE = "--node_id="
+_WORKERS = "--python_worker_command="
+_ENVIRONMENTS = "--runtime_env_agent_command="
+_STARTING = "--maximum_startup_concurrency="
+# Ray starts one worker for each core at a time. A fork mostly waits while it starts.
+_STARTING_FORKS_MIN = 8
+
+
+def _ray_version() -> tuple[int, ...]:
+    """Ray's major and minor version, without the time that its import takes."""
+    return tuple(map(int, version("ray").split(".")[:2]))
+
+
+def is_patched() -> bool:
+    """Whether the functions of this module change anything."""
+    return os.environ.get("RAYFT_PATCH_RAY") != "0" and OLDEST_RAY <= _ray_version() <= NEWEST_RAY
+
+
+def can_fork_workers() -> bool:
+    """Whether workers are forks. On macOS, libraries in use may not survive a fork."""
+    return is_patched() and sys.platform == "linux" and _ray_version() >= RAY_THAT_FORKS
+
+
+def patch_nodes(*, alone: bool = False) -> None:
+    """Give the Ray nodes that this process starts from now on no dashboard, and forked workers.
+
+    ``--include-dashboard=false`` leaves out its pages alone. A process of the dashboard still
+    starts on the head, and an agent on each host, which looks at all processes every few seconds.
+
+    ``alone``: the nodes run nothing but the database, so no task needs an environment of its own.
+    Call it before Ray is imported: the fork server then imports at the same time.
+    """
+    if not is_patched():
+        return
+    forks = ForkServer(PREPARED) if can_fork_workers() else None
+    from ray._private import node, parameter, services
+
+    usual = services.start_ray_process
+
+    def start_ray_process(command: list[str], *arguments: Any, **options: Any) -> Any:
+        return usual(with_quiet_agent(command, forks, alone=alone), *arguments, **options)
+
+    vars(services)["start_ray_process"] = start_ray_process
+    for service in ("start_api_server", "start_ray_client_server"):  # no flag leaves them out
+        setattr(node.Node, service, lambda _node, **_options: None)
+    if alone:  # ``ray start`` has options against an autoscaler and a reader of logs
+        without: dict[str, Any] = {"no_monitor": True, "include_log_monitor": False}
+        vars(parameter)["RayParams"] = partial(parameter.RayParams, **without)
+
+
+def on_sigterm_during_start(end: Callable[[], None]) -> None:
+    """Have Ray install ``end`` as its handler of SIGTERM. ``end`` must not return or raise.
+
+    Ray's own handlers raise SystemExit. If Ray's binary part is only half set up then, the process
+    aborts.
+    """
+    if is_patched():
+        from ray._private import utils
+
+        def install(_handler: Any) -> None:
+            signal.signal(signal.SIGTERM, lambda *_: end())
+
+        vars(utils)["set_sigterm_handler"] = install
+
+
+def reread_environment() -> None:
+    """Have Ray read its settings again, as ``ray.init`` does, if a patch has imported it early."""
+    if is_patched() and "ray" in sys.modules:
+        sys.modules["ray"]._raylet.Config.initialize("")
+
+
+def stop_listening_to_head() -> None:
+    """Let the thread that listens for the head's messages end when its connection breaks.
+
+    Nobody here reads them, and while the head is away the thread keeps a whole processor busy.
+    """
+    if is_patched():
+        from ray._private import worker
+
+        worker.global_worker.threads_stopped.set()
+
+
+def with_quiet_agent(
+    command: list[str], forks: ForkServer | None, *, alone: bool = False
+) -> list[str]:
+    """The command that starts a node, with other agents and workers; others as they are."""
+    found = {
+        name: word.removeprefix(name)
+        for word in command
+        for name in (_AGENT, _SESSION, _NODE)
+        if word.startswith(name)
+    }
+    if len(found) < 3:
+        return command
+    session, node = found[_SESSION], found[_NODE]
+    small = [sys.executable, "-I", "-S"]
+    waiting = [*small, str(_HERE / "quiet_agent.py"), "--until-asked", session, node]
+    idle = [*small, str(_HERE / "quiet_agent.py"), "--idle", session, node]
+    python = subprocess.list2cmdline([sys.executable])
+    changed = []
+    for word in command:
+        if word.startswith(_AGENT):
+            word = _AGENT + shlex.join([*idle, *DASHBOARD_PORTS])
+        elif alone and word.startswith(_ENVIRONMENTS):
+            word = _ENVIRONMENTS + shlex.join([*idle, *ENVIRONMENT_PORTS])
+        elif forks and word.startswith(_ENVIRONMENTS) and ADDRESS in word and PORT in word:
+            word = f"{_ENVIRONMENTS}{shlex.join(waiting)} {word.removeprefix(_ENVIRONMENTS)}"
+        elif forks and word.startswith(_WORKERS + python):
+            path = forks.listen(str(Path(session) / "sockets" / f"workers_{node[:12]}"))
+            start = [*small, str(_HERE / "worker_start.py"), path]
+            word = _WORKERS + subprocess.list2cmdline(start) + word.removeprefix(_WORKERS + python)
+        elif forks and word.startswith(_STARTING):
+            word = f"{_STARTING}{max(float(word.removeprefix(_STARTING)), _STARTING_FORKS_MIN):.0f}"
+        changed.append(word)
+    return changed
+
+
+if __name__ == "__main__":
+    end_with_parent()
+    if os.environ.pop(PARENT, None) not in (None, str(os.getppid())):
+        sys.exit("the command that started this node has ended")
+    patch_nodes()
+    from ray.scripts.scripts import main
+
+    main()  # type: ignore[no-untyped-call]

@@ -1,0 +1,84 @@
+"""The command that Ray runs for each worker: has it forked off the node's fork server.
+
+Arguments: that server's socket, Ray's program that sets a worker up, and that program's arguments.
+Ray's program runs as usual where the worker needs an environment of its own (``runtime_env``),
+where nobody answers, and for users' jobs, which must not inherit the database's allocator and
+modules. Imports little, as it runs once for each worker: see ``worker_forks.py``.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import resource
+import socket
+import sys
+import time
+
+__all__ = ["JOB_FILE", "worker_command"]
+
+# The fork server answers once it has imported everything.
+ANSWER_SECONDS_MAX = 30.0
+CONTEXT = "--serialized-runtime-env-context="
+LANGUAGE = "--language="
+# On a node that users' jobs may share, this variable names the file with the database's job id.
+JOB_FILE = "RAYFT_JOB_FILE"
+
+
+def worker_command(arguments: list[str]) -> list[str] | None:
+    """The worker's program and arguments, if it runs in the interpreter and with the environment
+    that the node has; otherwise none."""
+    context: dict[str, object] = {}  # Ray leaves out an empty one
+    language = ""
+    command = []
+    for argument in arguments:
+        if argument.startswith(CONTEXT):
+            context = json.loads(argument.removeprefix(CONTEXT))
+        elif argument.startswith(LANGUAGE):
+            language = argument.removeprefix(LANGUAGE)
+        else:
+            command.append(argument)
+    understood = language == "PYTHON" and CONTEXT.rstrip("=") not in command
+    if not understood or not command[0].endswith(".py"):
+        return None
+    usual = context.pop("py_executable", None) in (None, sys.executable)
+    return command if usual and not any(context.values()) else None
+
+
+def _is_for_the_database() -> bool:
+    if JOB_FILE not in os.environ:
+        return True
+    try:
+        with open(os.environ[JOB_FILE], encoding="ascii") as file:
+            return file.read() == os.environ.get("RAY_JOB_ID")
+    except OSError:
+        return False
+
+
+def _fork(path: str, command: list[str]) -> bool:
+    """Whether the fork server has started the worker."""
+    request = {
+        "command": command,
+        "environment": dict(os.environ),
+        "directory": os.getcwd(),
+        "open_files": resource.getrlimit(resource.RLIMIT_NOFILE),  # Ray has raised the limit
+        "until": time.monotonic() + ANSWER_SECONDS_MAX,
+    }
+    try:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
+            connection.settimeout(ANSWER_SECONDS_MAX)
+            connection.connect(path)
+            data = json.dumps(request).encode()
+            sent = socket.send_fds(connection, [data], [0, 1, 2])
+            connection.sendall(data[sent:])
+            connection.shutdown(socket.SHUT_WR)
+            return bool(connection.recv(32))
+    except OSError:
+        return False
+
+
+if __name__ == "__main__":
+    server, *usual = sys.argv[1:]
+    forked = worker_command(usual[1:])
+    if forked is None or not _is_for_the_database() or not _fork(server, forked):
+        os.execv(sys.executable, [sys.executable, *usual])  # noqa: S606  # Ray's own command
