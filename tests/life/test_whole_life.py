@@ -15,6 +15,10 @@ def test_a_cluster_equals_its_model_all_its_life(seed: int) -> None:
     live(seed, 40)
 
 
+def test_triggers_go_on_with_expiry_and_after_a_lost_leader() -> None:
+    live(0, script=["create_triggers", "fire_triggers", "let_expire", "drop_triggers"])
+
+
 @pytest.mark.extended
 @pytest.mark.parametrize("fix", ["damage_ends_the_server", "erasure_keeps_the_graphs"])
 def test_a_life_fails_without_a_fix(fix: str) -> None:

@@ -179,15 +179,12 @@ TRIGGER_PROCEDURES: Final = {
 # --------------------------------------------------------------------- APOC
 
 APOC_TRIGGERS: Final = Namespace()
-_RESULT: Final = (
-    " :: (name :: STRING, query :: STRING, selector :: MAP, params :: MAP, installed :: BOOLEAN, "
-    "paused :: BOOLEAN)"
-)
 
 
-def _managing(signature: str, text: str, *, writes: bool = True) -> Callable[[Rows], Rows]:
-    return APOC_TRIGGERS.procedure(
-        f"apoc.trigger.{signature}{_RESULT}", text, writes=writes, right=Right.ADMINISTER
+def _signature(head: str) -> str:
+    return (
+        f"apoc.trigger.{head} :: (name :: STRING, query :: STRING, selector :: MAP, params :: MAP, "
+        "installed :: BOOLEAN, paused :: BOOLEAN)"
     )
 
 
@@ -208,10 +205,14 @@ def _apoc_row(trigger: Trigger, *, installed: bool = True) -> Row:
     return trigger.name, definition.statement, {"phase": phase}, given, installed, trigger.paused
 
 
-@_managing(
-    "install(databaseName :: STRING, name :: STRING, statement :: STRING, selector :: MAP, "
-    "config = {} :: MAP)",
+@APOC_TRIGGERS.procedure(
+    _signature(
+        "install(databaseName :: STRING, name :: STRING, statement :: STRING, selector :: MAP, "
+        "config = {} :: MAP)"
+    ),
     "Creates or replaces a trigger. The selector is {phase: 'before'}, 'after' or 'afterAsync'.",
+    writes=True,
+    right=Right.ADMINISTER,
 )
 def install(
     call: Call, database: str | None, name: str | None, statement: str | None, *settings: Any
@@ -242,7 +243,12 @@ def install(
     yield _apoc_row(_triggers(call)[name])
 
 
-@_managing("drop(databaseName :: STRING, name :: STRING)", "Removes a trigger.")
+@APOC_TRIGGERS.procedure(
+    _signature("drop(databaseName :: STRING, name :: STRING)"),
+    "Removes a trigger.",
+    writes=True,
+    right=Right.ADMINISTER,
+)
 def drop(call: Call, database: str | None, name: str) -> Iterator[Row]:
     _check_database(call, database)
     if (trigger := _triggers(call).get(name)) is not None:
@@ -250,7 +256,12 @@ def drop(call: Call, database: str | None, name: str) -> Iterator[Row]:
         yield _apoc_row(trigger, installed=False)
 
 
-@_managing("dropAll(databaseName :: STRING)", "Removes all triggers of a database.")
+@APOC_TRIGGERS.procedure(
+    _signature("dropAll(databaseName :: STRING)"),
+    "Removes all triggers of a database.",
+    writes=True,
+    right=Right.ADMINISTER,
+)
 def drop_all(call: Call, database: str | None) -> Iterator[Row]:
     _check_database(call, database)
     for name in list(_triggers(call)):
@@ -264,22 +275,38 @@ def _pause(call: Call, database: str | None, name: str, *, paused: bool) -> Iter
         yield _apoc_row(_triggers(call)[name])
 
 
-@_managing("stop(databaseName :: STRING, name :: STRING)", "Keeps a trigger from firing.")
+@APOC_TRIGGERS.procedure(
+    _signature("stop(databaseName :: STRING, name :: STRING)"),
+    "Keeps a trigger from firing.",
+    writes=True,
+    right=Right.ADMINISTER,
+)
 def stop(call: Call, database: str | None, name: str) -> Iterator[Row]:
     return _pause(call, database, name, paused=True)
 
 
-@_managing("start(databaseName :: STRING, name :: STRING)", "Lets a stopped trigger fire again.")
+@APOC_TRIGGERS.procedure(
+    _signature("start(databaseName :: STRING, name :: STRING)"),
+    "Lets a stopped trigger fire again.",
+    writes=True,
+    right=Right.ADMINISTER,
+)
 def start(call: Call, database: str | None, name: str) -> Iterator[Row]:
     return _pause(call, database, name, paused=False)
 
 
-@_managing("show(databaseName :: STRING)", "The triggers of a database.", writes=False)
+@APOC_TRIGGERS.procedure(
+    _signature("show(databaseName :: STRING)"),
+    "The triggers of a database.",
+    right=Right.ADMINISTER,
+)
 def show(call: Call, database: str | None) -> Iterator[Row]:
     _check_database(call, database)
     return map(_apoc_row, _triggers(call).values())
 
 
-@_managing("list()", "The triggers of this database.", writes=False)
+@APOC_TRIGGERS.procedure(
+    _signature("list()"), "The triggers of this database.", right=Right.ADMINISTER
+)
 def list_triggers(call: Call) -> Iterator[Row]:
     return map(_apoc_row, _triggers(call).values())
