@@ -68,7 +68,7 @@ def transaction_of(machines: Machines, request: Request) -> OpenTransaction:
 
 @pytest.mark.parametrize("kind", [Autocommit, Begin])
 @pytest.mark.parametrize("long", ["UNWIND range(1, 300000) AS i RETURN sum(i)", "CALL db.ping()"])
-def test_a_small_statement_needs_no_reader_thread(machines: Machines, kind: Any, long: str) -> None:
+def test_a_small_statement_needs_no_query_thread(machines: Machines, kind: Any, long: str) -> None:
     leader = machines.leader
     leader.for_readers = []
     slow, small = machines.request(kind, long), machines.request(kind, READ)
