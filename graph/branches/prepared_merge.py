@@ -3,7 +3,7 @@
 Its write sets are still right if the parent has changed none of their entities, and not its schema.
 In the log they come behind those writes. To apply a large merge to the newer parent would take as
 long again. So the parent's own changes, which are few, are applied to the merged root instead, as
-for any long write (``storage/branch.py``).
+for any long write (``storage/write_fork.py``).
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ import numpy as np
 from rayft.graph.branches.merge import merge
 from rayft.graph.errors import LimitError
 from rayft.graph.storage.base.distinct import among, distinct
-from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, opposite
 from rayft.graph.values.vector import IntArray
@@ -49,9 +49,9 @@ class PreparedMerge:
         if any(among(each, _ascending(own)).any() for each in theirs for own in self.keys):
             return False
         if self.merged is not None:
-            branch = Branch(self.merged, WriteSet())
-            branch.catch_up(missed)
-            self.merged = root = branch.in_place_of(parent)
+            fork = WriteFork(self.merged, WriteSet())
+            fork.catch_up(missed)
+            self.merged = root = fork.in_place_of(parent)
             if root is not None:  # a diff has neither projections nor what came and went
                 root.projections = parent.projections
                 root.skip_ids_of(parent)

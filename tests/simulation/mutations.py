@@ -56,10 +56,10 @@ from rayft.actors.raft.messages import PreVoteRequest, SnapshotChunk, Stalled, V
 from rayft.actors.raft.ready import SnapshotMark
 from rayft.actors.raft.state import Leadership, Receiving, State
 from rayft.graph.read_set import ReadSet
-from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.entity_changes import RelationshipDeleted
 from rayft.graph.storage.reading.state import RootState as Pieces
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
 from tests.simulation import lock_mutations
@@ -135,8 +135,8 @@ def long_write_holds_nobody(patch: Patch) -> None:
     patch.setattr(ReadSet, "is_disturbed_by", lambda *_: False)
 
 
-def branch_does_not_catch_up(patch: Patch) -> None:
-    patch.setattr(Branch, "catch_up", lambda *_: None)
+def fork_does_not_catch_up(patch: Patch) -> None:
+    patch.setattr(WriteFork, "catch_up", lambda *_: None)
 
 
 # ----------------------------------------------------------------- the past
@@ -774,7 +774,7 @@ _ALL = (
         "Adya, 1999: G2, anti-dependency cycles",
     ),
     Mutation(
-        branch_does_not_catch_up,
+        fork_does_not_catch_up,
         "the fork of a long write becomes the head without the writes beside it",
         "any index that is built beside writes",
     ),

@@ -36,7 +36,7 @@ from rayft.graph.errors import (
 
 __all__ = ["Intake"]
 
-# An index or constraint whose branch cannot become the head is built anew so often. A write that
+# An index or constraint whose fork cannot become the head is built anew so often. A write that
 # breaks the constraint is the usual reason. After that it is built on the head.
 SCHEMA_ATTEMPTS_MAX = 3
 # A transaction whose COMMIT conflicts moves to a newer state so often, and takes its locks again.

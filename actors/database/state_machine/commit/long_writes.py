@@ -9,7 +9,7 @@ fork of the head:
     running     other writes go on, unless they would disturb its read set (``graph/read_set.py``);
                 those are *held* until it has ended
     finished    its fork catches up with the other writes, and becomes the head
-                (``graph/storage/branch.py``)
+                (``graph/storage/write_fork.py``)
 
 Nothing that it has read has changed by then, so it is serializable at its place in the log.
 
@@ -37,8 +37,8 @@ from rayft.graph.engine import Result, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.gds.writing import is_blind, without_deleted_nodes
 from rayft.graph.read_set import ReadSet, read_set_of
-from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.compaction import compact
@@ -59,7 +59,7 @@ class Attempt:
     """One run of a long write. Its query thread fills it in, and then hands it to the writer."""
 
     start: Root
-    # What the head has taken since ``start``, and the branch lacks; None if that was too much.
+    # What the head has taken since ``start``, and the fork lacks; None if that was too much.
     missed: deque[WriteSet] | None = field(default_factory=deque)
     missed_bytes: int = 0
     missed_work: int = 0
@@ -73,27 +73,27 @@ class Attempt:
     keys: ConflictKeys = field(default_factory=set)
     unique: ConflictKeys = field(default_factory=set)
     own_keys: ConflictKeys | None = None  # ``keys`` without those of its triggers
-    branch: Branch | None = None
+    fork: WriteFork | None = None
     disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
 
     def catch_up(self) -> None:
-        """Apply the missed writes to the branch, unless the write set itself is less work."""
+        """Apply the missed writes to the fork, unless the write set itself is less work."""
         missed = self.missed
         if missed is None or self.missed_work > self.work:
-            self.branch = None
-        elif self.branch is not None:
-            self.branch.catch_up([missed.popleft() for _ in range(len(missed))])
+            self.fork = None
+        elif self.fork is not None:
+            self.fork.catch_up([missed.popleft() for _ in range(len(missed))])
 
     def leave_out_deleted(self, head: Root) -> None:
         """Take the nodes that were deleted meanwhile out of an algorithm's result."""
         remaining = without_deleted_nodes(self.write_set, head)
         if remaining is not self.write_set:
-            self.write_set, self.encoded, self.branch = remaining, b"", None
+            self.write_set, self.encoded, self.fork = remaining, b"", None
 
     def in_place_of(self, head: Root) -> Root | None:
         """Return a root that is ``head`` with this write, or None if the caller must apply it."""
         self.catch_up()
-        return None if self.branch is None else self.branch.in_place_of(head)
+        return None if self.fork is None else self.fork.in_place_of(head)
 
 
 @dataclass(slots=True, eq=False)
@@ -195,7 +195,7 @@ class LongWrites:
         self.held.append(context)
 
     def note(self, database: Database, write_set: WriteSet, size: int) -> None:
-        """Record a write set that was applied to the head, for the branches to catch up with."""
+        """Record a write set that was applied to the head, for the forks to catch up with."""
         for write in self.of(database):
             attempt = write.attempt
             if attempt is None:
@@ -238,7 +238,7 @@ class LongWrites:
             places -= 1
 
     def _run(self, write: LongWrite, attempt: Attempt, context: RequestContext) -> None:
-        """Run one attempt of a long write on its branch, in a query thread."""
+        """Run one attempt of a long write on its fork, in a query thread."""
         runtime = self._executor.runtime
         started, cpu = runtime.clock(), runtime.thread_time()
         try:
@@ -249,7 +249,7 @@ class LongWrites:
                 # The head is not compacted meanwhile, and the next long write may begin at once.
                 if write.context.database.gains_by_compacting(root):
                     compact(root)
-                attempt.branch = Branch(root, attempt.write_set)
+                attempt.fork = WriteFork(root, attempt.write_set)
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()
         except GraphError as error:

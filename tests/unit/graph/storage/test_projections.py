@@ -1,14 +1,14 @@
-"""The graph catalog as a part of the root: in write sets, snapshots, digests and branches."""
+"""The graph catalog as a part of the root: in write sets, snapshots, digests and forks."""
 
 import pytest
 
 from rayft.graph.errors import ConflictError, CorruptionError
-from rayft.graph.storage.branch import Branch
 from rayft.graph.storage.cdc.change_log import FULL, ChangeLog
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.projections import Action, CatalogChange
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
@@ -91,18 +91,18 @@ def test_the_change_log_has_no_projections():
         (lambda step: step.extend(change(Action.DROP)), False),
     ],
 )
-def test_a_branch_with_blind_writes_is_given_up_if_the_order_matters(other, commutes):
+def test_a_fork_with_blind_writes_is_given_up_if_the_order_matters(other, commutes):
     head, own, missed = projected(), blind_write(), WriteSet()
     head.add_names([], [], ["name", "rank"])
     own.extend(change(Action.ALTER, added={"c": b"1"}))
     assert not conflict_keys(own)
     root = head.fork()
     root.apply(own)
-    branch = Branch(root, own)
+    fork = WriteFork(root, own)
     other(missed)
     head.apply(missed)
-    branch.catch_up([missed])
-    found = branch.in_place_of(head)
+    fork.catch_up([missed])
+    found = fork.in_place_of(head)
     assert (found is not None) == commutes
     if commutes:
         head.apply(own)

@@ -155,15 +155,15 @@ def test_a_step_on_many_rows_is_not_begun_on_the_head(monkeypatch: Any, query: s
     assert (bench.status(request), bench.contents()) == (Status.DONE, expected)
 
 
-def test_the_branch_becomes_the_head_without_a_second_apply() -> None:
+def test_the_fork_becomes_the_head_without_a_second_apply() -> None:
     bench = Bench()
     bench.write("UNWIND range(1, 500) AS i CREATE (:P {id: i})" + LONG)
     bench.write(SMALL["count"])
     bench.run_readers()
-    branch = bench.long_writes.writes[0].attempt.branch
+    fork = bench.long_writes.writes[0].attempt.fork
     bench.write(SMALL["count"])
     bench.finish()
-    assert bench.leader.database.head is branch._root
+    assert bench.leader.database.head is fork._root
 
 
 @pytest.mark.parametrize(("key", "outcome"), [(5, Status.DONE), (-5, Status.FAILED)])

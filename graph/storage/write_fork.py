@@ -1,8 +1,8 @@
-"""A branch: a fork on which one large write is made while other writes go on on the head.
+"""A fork on which one large write is made while other writes go on on the head.
 
 In the log the large write comes behind those others, and followers apply it in that order. To
 apply it to the head once more would hold up writes for as long as it takes. So the others, which
-are small, are applied to the branch, and the branch becomes the head.
+are small, are applied to the fork, and the fork becomes the head.
 
 The two orders give the same graph if the writes change different cells, which the caller must see
 to. Constraints are judged by the outcome of a write set, so they hold in both orders or in neither.
@@ -20,10 +20,10 @@ from rayft.graph.storage.entity_changes import NodeDeleted, NodeValue
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import DeleteNodes, SetNodeProperty, WriteSet
 
-__all__ = ["Branch"]
+__all__ = ["WriteFork"]
 
 
-class Branch:
+class WriteFork:
     """A fork of the head with one large write applied, which catches up with later writes.
 
     One thread uses it at a time.
@@ -61,7 +61,7 @@ class Branch:
     def in_place_of(self, head: Root) -> Root | None:
         """A root that equals ``head`` with the large write applied; None if there is none.
 
-        The branch must have caught up with ``head``, and is not to be used afterwards.
+        The fork must have caught up with ``head``, and is not to be used afterwards.
         """
         root = self._root
         if root is None:
