@@ -50,7 +50,7 @@ RAY_FILES = {
     "actors/tools/client/embedded_registry.py",
     "actors/tools/client/ray_datasets.py",
     "actors/cli/main.py",
-    "actors/cli/cloud.py",
+    "actors/cli/deployment/cloud.py",
     "actors/platform/ray_patches.py",
     "actors/platform/worker_forks.py",
     "actors/launch/ray_node.py",

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.cli import at_boot
+from rayft.actors.cli.deployment import at_boot
 
 CRONTAB = """#!/bin/sh
 if [ "$1" = -l ]; then cat "{file}"; else cat > "{file}"; fi

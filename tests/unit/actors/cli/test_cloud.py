@@ -8,7 +8,7 @@ import pytest
 from ray.autoscaler.node_provider import NodeProvider
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.cli.cloud import worker_addresses
+from rayft.actors.cli.deployment.cloud import worker_addresses
 
 
 class Cloud(NodeProvider):

@@ -13,8 +13,8 @@ from bolt_cluster import BoltCluster
 import rayft
 from rayft.actors.cli.administration_commands import servers, status
 from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.cli.export_command import export
 from rayft.actors.cli.shell.command import shell
+from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.auth.passwords import hash_password
 from rayft.actors.tools.client import bolt_connection, discovery

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.cli import daemon
-from rayft.actors.cli.daemon import DaemonFiles, is_ray_stop
+from rayft.actors.cli.deployment import daemon
+from rayft.actors.cli.deployment.daemon import DaemonFiles, is_ray_stop
 
 ROOT = Path(__file__).resolve().parents[4]
 RAFT = str(ROOT / "raft.json")
@@ -80,7 +80,7 @@ def test_who_is_ray_stop() -> None:
 
 WAIT = """
 import os, signal
-from rayft.actors.cli.daemon import _next_signal
+from rayft.actors.cli.deployment.daemon import _next_signal
 wanted = {signal.SIGTERM, signal.SIGCHLD}
 signal.pthread_sigmask(signal.SIG_BLOCK, wanted)
 print(_next_signal(0.01, wanted))

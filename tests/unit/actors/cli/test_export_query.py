@@ -6,7 +6,7 @@ import neo4j
 import pytest
 
 import rayft
-from rayft.actors.cli.export_command import export
+from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.tools.transfer.row_files import write_rows
 
 QUERY = """

@@ -11,11 +11,11 @@ import pytest
 
 from rayft.actors.base.config import Coordination, Member
 from rayft.actors.base.errors import RayftError
-from rayft.actors.cli import host_probe
-from rayft.actors.cli.host_check import compare_files, compare_hosts, start_flags
-from rayft.actors.cli.host_facts import HostFacts, differences
-from rayft.actors.cli.host_probe import facts, is_of_this_host
-from rayft.actors.cli.hosts import Launch
+from rayft.actors.cli.deployment import host_probe
+from rayft.actors.cli.deployment.host_check import compare_files, compare_hosts, start_flags
+from rayft.actors.cli.deployment.host_facts import HostFacts, differences
+from rayft.actors.cli.deployment.host_probe import facts, is_of_this_host
+from rayft.actors.cli.deployment.hosts import Launch
 
 MEMBERS = tuple(Member(n, f"10.0.0.{n}", 7001) for n in (1, 2, 3))
 LAUNCH = Launch("10.0.0.1", ("10.0.0.2", "10.0.0.3"), "root", "", {}, (), (), ())

@@ -10,9 +10,9 @@ import pytest
 import yaml
 
 from rayft.actors.base.config import Coordination, Member, parse_coordination
-from rayft.actors.cli.host_check import compare_files, schema_problem
-from rayft.actors.cli.hosts import Launch
-from rayft.actors.cli.launcher_file import cluster_yaml, config
+from rayft.actors.cli.deployment.host_check import compare_files, schema_problem
+from rayft.actors.cli.deployment.hosts import Launch
+from rayft.actors.cli.deployment.launcher_file import cluster_yaml, config
 
 ROOT = Path(__file__).resolve().parents[4]
 HOSTS = [[n, f"10.0.0.{n}", 7001] for n in (1, 2, 3)]

@@ -12,7 +12,7 @@ from typing import Any, ClassVar
 
 import pytest
 
-from rayft.actors.cli import host_check
+from rayft.actors.cli.deployment import host_check
 from rayft.actors.cli.main import STARTED_ANEW, Shutdown, _patience_with_head, _supervise, main
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch.options import LaunchPlan, check, parse

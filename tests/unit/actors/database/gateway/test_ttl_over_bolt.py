@@ -9,7 +9,7 @@ import pytest
 
 import rayft
 from rayft.actors.base import formats
-from rayft.actors.cli.import_command import import_files
+from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from tests.gateway.running import eventually
 from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site, started_site

@@ -70,7 +70,7 @@ def test_a_folder_stores_blocks_once(address: str, tmp_path: Path, capsys: Captu
 FULL_DISK = """
 import json, resource, sys
 from rayft.actors.cli.backup_commands import backup
-from rayft.actors.cli.export_command import export
+from rayft.actors.cli.transfer.export_command import export
 resource.setrlimit(resource.RLIMIT_FSIZE, (2000, 2000))
 for line in sys.stdin:
     command, *arguments = json.loads(line)

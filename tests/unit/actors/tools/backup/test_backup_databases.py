@@ -14,8 +14,8 @@ from bolt_cluster import BoltCluster
 
 import rayft
 from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.cli.export_command import export
-from rayft.actors.cli.import_command import import_files
+from rayft.actors.cli.transfer.export_command import export
+from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import Job
 from rayft.actors.tools.backup.files import BackupRefused, inspect_backup

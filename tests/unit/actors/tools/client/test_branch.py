@@ -19,10 +19,10 @@ from bolt_cluster import BoltCluster
 from both_kinds import Servers, new_handle
 
 import rayft
-from rayft.actors.cli.export_command import export
-from rayft.actors.cli.import_command import import_files
 from rayft.actors.cli.shell.command import shell
 from rayft.actors.cli.shell.completion import read_schema, suggestions
+from rayft.actors.cli.transfer.export_command import export
+from rayft.actors.cli.transfer.import_command import import_files
 
 ROOT = Path(__file__).parents[5]
 

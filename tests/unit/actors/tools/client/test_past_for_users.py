@@ -16,8 +16,8 @@ from neo4j.exceptions import ClientError
 
 import rayft
 from rayft.actors.cli.backup_commands import backup, restore
-from rayft.actors.cli.export_command import export
 from rayft.actors.cli.shell.command import shell
+from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site

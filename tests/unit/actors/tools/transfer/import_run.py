@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from graph_stand_in import Graph
 
-from rayft.actors.cli import import_command
+from rayft.actors.cli.transfer import import_command
 
 
 class Command:

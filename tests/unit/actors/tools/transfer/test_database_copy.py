@@ -19,8 +19,8 @@ from graph_stand_in import Crash
 from neo4j.exceptions import ClientError
 from test_round_trip import NAMES, NESTED_VALUES, VALUES
 
-from rayft.actors.cli.export_command import export
-from rayft.actors.cli.import_command import import_files
+from rayft.actors.cli.transfer.export_command import export
+from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.tools.transfer.cluster import Cluster

@@ -11,7 +11,7 @@ import openpyxl
 import pytest
 from import_run import Command, command
 
-from rayft.actors.cli.import_command import import_files
+from rayft.actors.cli.transfer.import_command import import_files
 
 __all__ = ["command"]
 

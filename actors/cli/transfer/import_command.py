@@ -17,10 +17,16 @@ import click
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Failed, cluster_option, connected
-from rayft.actors.cli.import_plan import confirm, has_terminal, make_plan, open_files, save_plan
-from rayft.actors.cli.import_source import FileOrAddress, read_source, source_options
-from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.cli.transfer.import_plan import (
+    confirm,
+    has_terminal,
+    make_plan,
+    open_files,
+    save_plan,
+)
+from rayft.actors.cli.transfer.import_source import FileOrAddress, read_source, source_options
+from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.tools.client.cluster_address import ClusterAddress
 from rayft.actors.tools.transfer.cluster import Cluster, ImportStopped, stores_nested
 from rayft.actors.tools.transfer.databases.source_graph import SourceGraph, count_graph

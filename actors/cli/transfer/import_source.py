@@ -17,7 +17,7 @@ import neo4j
 from neo4j.exceptions import AuthError, DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Failed, driver_with, note_other_databases, read_password
-from rayft.actors.cli.rows_bar import rows_bar
+from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.launch.flags import flags
 from rayft.actors.tools.client.cluster_address import ClusterAddress
 from rayft.actors.tools.transfer.databases.source_graph import SourceGraph

@@ -22,8 +22,8 @@ from rayft.actors.cli.command_client import (
     credentials,
     note_other_databases,
 )
-from rayft.actors.cli.rows_bar import rows_bar
 from rayft.actors.cli.subcommand import run_subcommand
+from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.tools.client.public_names import RayftError, Record, connect
 from rayft.actors.tools.transfer.cypher_writer import CypherWriter
 from rayft.actors.tools.transfer.entities import FileProblem, GraphWriter

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.cli import host_probe
+from rayft.actors.cli.deployment import host_probe
 
 __all__ = ["HostFacts", "Problem", "differences"]
 

@@ -24,8 +24,8 @@ import yaml
 
 from rayft.actors.base.config import ConfigurationError, Coordination, Member, load_coordination
 from rayft.actors.base.errors import RayftError
-from rayft.actors.cli.host_facts import HostFacts, Problem, differences
-from rayft.actors.cli.hosts import Launch, Shell
+from rayft.actors.cli.deployment.host_facts import HostFacts, Problem, differences
+from rayft.actors.cli.deployment.hosts import Launch, Shell
 from rayft.actors.cli.subcommand import COMMAND_NAMES, run_subcommand
 from rayft.actors.launch.channel_ports import channel_port
 

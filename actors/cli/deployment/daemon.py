@@ -34,9 +34,9 @@ from pathlib import Path
 from typing import Any
 
 from rayft.actors.base.config import is_loopback, load_coordination
-from rayft.actors.cli import at_boot
-from rayft.actors.cli.host_probe import is_of_this_host
-from rayft.actors.cli.hosts import stop_workers_in_background
+from rayft.actors.cli.deployment import at_boot
+from rayft.actors.cli.deployment.host_probe import is_of_this_host
+from rayft.actors.cli.deployment.hosts import stop_workers_in_background
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room

@@ -36,8 +36,8 @@ from typing import Any
 import yaml
 
 from rayft.actors.base.errors import RayftError
-from rayft.actors.cli.host_facts import HostFacts, differences
-from rayft.actors.cli.host_probe import is_of_this_host
+from rayft.actors.cli.deployment.host_facts import HostFacts, differences
+from rayft.actors.cli.deployment.host_probe import is_of_this_host
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
 
 __all__ = [
@@ -224,7 +224,7 @@ def _last_words(lines: Sequence[str]) -> str:
 
 def start_workers(arguments: Sequence[str]) -> int:
     """``memgraph_ha start-workers [FILE]``; 0 if all hosts serve, else 1."""
-    from rayft.actors.cli.cloud import worker_addresses
+    from rayft.actors.cli.deployment.cloud import worker_addresses
 
     try:
         launch = Launch.read(_file(arguments), lambda found: worker_addresses(found, print))

@@ -1,0 +1,1 @@
+"""The commands that prepare hosts, and start and stop servers on them in the background."""
