@@ -43,7 +43,7 @@ from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.freshness import Freshness
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.actors.database.state_machine.witness import WitnessMachine
+from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.block_files import BlockFile, BlockWriter
 from rayft.actors.database.storage.checkpoint_transfer import BlockReceiver
 from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter

@@ -44,11 +44,15 @@ from rayft.actors.database.server.threads import LogThread, MachineThread, start
 from rayft.actors.database.server.worker import NewWorker, Worker
 from rayft.actors.database.state_machine.committed_entries import unarchived_log
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
-from rayft.actors.database.state_machine.log_only import LogOnlyReplica
-from rayft.actors.database.state_machine.quarantine import QuarantinedMachine, open_case, resume
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.state_machine import StateMachine
-from rayft.actors.database.state_machine.witness import WitnessMachine, WitnessReplica
+from rayft.actors.database.state_machine.without_graph.log_only import LogOnlyReplica
+from rayft.actors.database.state_machine.without_graph.quarantine import (
+    QuarantinedMachine,
+    open_case,
+    resume,
+)
+from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine, WitnessReplica
 from rayft.actors.database.storage.damage import DamageError, raise_damage
 from rayft.actors.database.storage.data_directory import Identity
 from rayft.actors.database.storage.disk import Disk

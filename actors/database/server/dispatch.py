@@ -45,9 +45,9 @@ from rayft.actors.database.rpc.requests import ANY_STALENESS, Request, StateRequ
 from rayft.actors.database.server.administration_server import AdminRequest
 from rayft.actors.database.server.outcome_reply import outcome_reply
 from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
-from rayft.actors.database.state_machine.quarantine import QuarantinedMachine
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.user_registry import identity, shown_users
+from rayft.actors.database.state_machine.without_graph.quarantine import QuarantinedMachine
 from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.raft.messages import PeerBusy
 from rayft.bolt import status as codes

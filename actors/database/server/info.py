@@ -14,9 +14,9 @@ from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.server.assembly import Assembly
-from rayft.actors.database.state_machine.log_only import LogOnlyReplica
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.state_machine.without_graph.log_only import LogOnlyReplica
 from rayft.actors.database.statements.refused_writes import refusal_text
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.data_directory import DataDirectory

@@ -23,7 +23,7 @@ from rayft.actors.database.server.adoption import Adoption
 from rayft.actors.database.server.backlog import READ_RUN_BYTES_MAX, RUN_BYTES_MAX, Backlog
 from rayft.actors.database.server.worker import NewWorker, Task, Worker
 from rayft.actors.database.state_machine.state_machine import StateMachine
-from rayft.actors.database.state_machine.witness import WitnessMachine
+from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.compaction import IDLE_SECONDS, Compaction
 from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles

@@ -10,7 +10,7 @@ and code can break it. So from time to time all servers compare, through the log
 3. When a majority of the voters, the leader among them or not, found the same, the leader proposes
    ``DigestAgreed(I, digest)``.
 4. Where that is applied, a server that found something else has diverged, *the leader too*. It
-   stops serving at once and takes its state from another one (``quarantine.py``).
+   stops serving at once and takes its state from another one (``without_graph/quarantine.py``).
 
 So it is the majority that decides and not the leader, and the verdict is in the log: a server that
 was away, or slow, compares when it gets there; nothing depends on a message that may be lost. A

@@ -28,8 +28,8 @@ from pathlib import Path
 from rayft.actors.base import formats
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.database.execution.database import owner_of
-from rayft.actors.database.state_machine.quarantine import is_open_case
 from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.without_graph.quarantine import is_open_case
 from rayft.actors.database.storage.damage import DamageError, raise_damage
 from rayft.actors.database.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
 from rayft.actors.database.storage.disk import FileDisk

@@ -19,8 +19,8 @@ from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import ChangeDatabases
 from rayft.actors.database.state_machine import recovery
 from rayft.actors.database.state_machine.divergence import Divergence
-from rayft.actors.database.state_machine.quarantine import open_case
 from rayft.actors.database.state_machine.recovery import Recovery
+from rayft.actors.database.state_machine.without_graph.quarantine import open_case
 from rayft.actors.database.storage.data_directory import DataDirectory, Identity
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.raft.membership import MemberRole

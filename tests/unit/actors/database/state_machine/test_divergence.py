@@ -16,9 +16,9 @@ from rayft.actors.database.databases.changes import CreateDatabase, encode_chang
 from rayft.actors.database.rpc.peer_messages import DigestFound
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Administer, ChangeDatabases
-from rayft.actors.database.state_machine import quarantine
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.database.state_machine.log_commands import DigestAgreed
+from rayft.actors.database.state_machine.without_graph import quarantine
 from rayft.actors.database.storage.snapshots import mark_of
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack

@@ -30,7 +30,7 @@ from typing import NoReturn
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Restart
 from rayft.actors.database.rpc.peer_messages import ImageChunk, Note
 from rayft.actors.database.state_machine.divergence import Divergence
-from rayft.actors.database.state_machine.log_only import LogOnlyMachine, SnapshotFetch
+from rayft.actors.database.state_machine.without_graph.log_only import LogOnlyMachine, SnapshotFetch
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.snapshots import SnapshotStore, mark_of
 from rayft.actors.raft.membership import Membership

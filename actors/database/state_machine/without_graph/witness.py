@@ -22,12 +22,12 @@ from rayft.actors.database.rpc.peer_messages import (
 )
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.log_commands import ClusterNamed, FormatRaised
-from rayft.actors.database.state_machine.log_only import (
+from rayft.actors.database.state_machine.replica import Speculation
+from rayft.actors.database.state_machine.without_graph.log_only import (
     LogOnlyMachine,
     LogOnlyReplica,
     SnapshotFetch,
 )
-from rayft.actors.database.state_machine.replica import Speculation
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.roots import Roots
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of

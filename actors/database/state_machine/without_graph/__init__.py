@@ -1,0 +1,1 @@
+"""The state machines of servers that hold no graph: witnesses, and servers in quarantine."""
