@@ -46,7 +46,6 @@ from rayft.graph.cypher.syntax.commands import (
     ReplaceServer,
     RestartServer,
     ServerAction,
-    ShowServers,
     TransferTo,
 )
 from rayft.graph.errors import CypherSyntaxError
@@ -381,7 +380,8 @@ def _change(ask: Ask, statement: ServerAction) -> None:
 
 
 def _rows(ask: Ask) -> list[dict[str, Any]]:
-    return [dict(zip(SERVER_COLUMNS, row, strict=True)) for row in ask(ShowServers())]
+    columns = [*SERVER_COLUMNS, "notes"]  # release 0.3.0 lacks the last
+    return [dict(zip(columns, row, strict=False)) for row in ask("SHOW SERVERS YIELD *")]
 
 
 def _wait_for(ask: Ask, server_id: int, old_id: int, timeout: float) -> None:

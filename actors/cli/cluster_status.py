@@ -10,7 +10,7 @@ from dataclasses import asdict, dataclass
 from types import MappingProxyType
 from typing import Any
 
-from rayft.actors.database.statements.administration import OPEN_NOTE
+from rayft.actors.base.server_notes import NoteKind, notes_of_row
 from rayft.actors.database.statements.refused_writes import refusal_text
 from rayft.actors.tools.backup.remote_directory import listed
 
@@ -203,9 +203,9 @@ def _problems(members: Iterable[Row], leader: int | None) -> Iterable[str]:
             yield f"{server} is {row['lag']:,} log entries behind"
         elif row["role"] == "joining":
             yield f"{server} is joining"
-        for note in (row["note"] or "").split("; "):
-            if note and note != OPEN_NOTE:
-                yield f"{server}: {note}"
+        for note in notes_of_row(row):
+            if note.kind != NoteKind.AUTHENTICATION:
+                yield f"{server}: {note.text}"
 
 
 def _mebibytes(value: Any) -> int | None:

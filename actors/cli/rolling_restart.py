@@ -16,7 +16,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
-from rayft.actors.database.statements.administration import obstacles
+from rayft.actors.base.server_notes import joined, obstacles
 
 __all__ = ["ClusterPort", "NotHealthy", "restart_servers"]
 
@@ -116,9 +116,8 @@ def _problem(rows: Sequence[Row]) -> str:
             return f"{server} is {row['health']}: bring it back first, or remove it"
         if row["role"] == "joining":
             return f"{server} is joining: wait until it votes"
-        troubles = obstacles(row["note"])
-        if troubles:
-            return f"{server}: {'; '.join(troubles)}"
+        if troubles := obstacles(row):
+            return f"{server}: {joined(troubles)}"
     return ""
 
 

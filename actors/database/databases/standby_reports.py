@@ -12,6 +12,7 @@ from typing import Final, TypeAlias
 
 from msgspec import Struct
 
+from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.databases.directory import Directory
 
 __all__ = [
@@ -19,7 +20,6 @@ __all__ = [
     "LATE_SECONDS",
     "REASON_CHARS_MAX",
     "REPORT_BYTES_MAX",
-    "STANDBY_NOTE",
     "Lag",
     "Reports",
     "StandbyReport",
@@ -35,7 +35,6 @@ LATE_SECONDS: Final = 60.0
 LAGS_MAX: Final = 10
 REASON_CHARS_MAX: Final = 400
 REPORT_BYTES_MAX: Final = 32 * 1024
-STANDBY_NOTE: Final = "standby: "
 
 
 class Lag(Struct, frozen=True):
@@ -100,10 +99,10 @@ def active_reports(reports: Reports, directory: Directory) -> list[StandbyReport
     return [one for one in existing if one.taken_over_at is None]
 
 
-def notes_of(reports: Reports, directory: Directory, now: float) -> list[str]:
-    """The problems as notes for SHOW SERVERS, which separates notes by semicolons."""
+def notes_of(reports: Reports, directory: Directory, now: float) -> list[ServerNote]:
+    """The problems as notes for SHOW SERVERS."""
     problems = (text for one in active_reports(reports, directory) for text in one.problems(now))
-    return [STANDBY_NOTE + text.replace(";", ",") for text in problems]
+    return [ServerNote(NoteKind.STANDBY, f"standby: {text}") for text in problems]
 
 
 def storage_items(active: Iterable[StandbyReport], now: float) -> list[tuple[str, float]]:

@@ -6,6 +6,8 @@ from typing import Annotated, TypeAlias
 
 from msgspec import Meta, Struct
 
+from rayft.actors.base.server_notes import ServerNote
+
 __all__ = [
     "BlocksFound",
     "BlocksWanted",
@@ -56,7 +58,7 @@ class CheckpointOffered(_Note, tag=4, frozen=True):
 class DamageReport(_Note, tag=5, frozen=True):
     """A note to the leader that describes the sender's damage; empty once that is repaired."""
 
-    text: str
+    notes: tuple[ServerNote, ...]
 
 
 RepairNote: TypeAlias = (

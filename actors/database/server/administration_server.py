@@ -24,13 +24,14 @@ directory, from another address than before has moved, which is noted in the sam
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from rayft.actors.base import formats
 from rayft.actors.base.addresses import Place
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import log
+from rayft.actors.base.server_notes import ServerNote
 from rayft.actors.database.rpc.peer_messages import Connected, KindWanted, Note
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer
@@ -186,7 +187,7 @@ class Administrator:
         place: Place = Place(),  # noqa: B008  # immutable
         incarnation: int = 0,
         silent_ms: int = 1000,
-        unhealthy: Callable[[], Mapping[int, str]] = dict,
+        unhealthy: Callable[[], Mapping[int, Sequence[ServerNote]]] = dict,
         has_users: Callable[[], bool] = bool,
         preferred: PreferredLeader | None = None,
         send: Callable[[int, Note], None] = lambda peer, note: None,
@@ -564,6 +565,7 @@ class Administrator:
                 now_ms,
                 self._unhealthy(),
                 has_users=self._has_users(),
+                with_notes=pending.request.with_notes,
             )
         else:
             fields, rows = ["result"], [[_result_text(statement, self._core.leader)]]

@@ -10,7 +10,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from rayft.actors.base.addresses import Place
-from rayft.actors.database.statements.administration import OPEN_NOTE, SERVER_COLUMNS
+from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
+from rayft.actors.database.statements.administration import SERVER_COLUMNS
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.election import UNAPPLIED_MAX
 from rayft.actors.raft.membership import MemberEntry, MemberRole
@@ -26,6 +27,13 @@ from rayft.graph.cypher.syntax.commands import (
 )
 
 __all__ = ["PeerRecord", "refusal_text", "server_rows"]
+
+_OPEN = ServerNote(
+    NoteKind.AUTHENTICATION,
+    "treats every client as an administrator, although there are users: start it with "
+    "--auth_enabled",
+)
+_NOTE_COLUMN = SERVER_COLUMNS.index("note")
 
 
 @dataclass(slots=True)
@@ -52,19 +60,20 @@ def server_rows(
     met: Mapping[int, PeerRecord],
     silent_ms: int,
     now_ms: int,
-    unhealthy: Mapping[int, str],
+    unhealthy: Mapping[int, Sequence[ServerNote]],
     *,
     has_users: bool,
+    with_notes: bool,
 ) -> tuple[list[str], list[list[Any]]]:
     """The columns and rows of SHOW SERVERS: the members by id, then running non-members.
 
     ``unhealthy`` has the servers' health problems by id. ``has_users`` says whether clients should
-    have to log on.
+    have to log on. ``with_notes`` adds the column ``notes``, which has the kind of each note.
     """
     membership, status = core.membership, core.status()
     progress = {p.peer: p for p in status.progress}
     up = [p.peer for p in status.progress if now_ms - p.heard_ms <= silent_ms]
-    rows = []
+    rows: list[list[Any]] = []
     for member in membership.members:
         known = met.get(member.server_id, PeerRecord())
         if member.server_id == core.server_id:
@@ -73,14 +82,15 @@ def server_rows(
             seen = progress.get(member.server_id)
             numbers = _follower(seen, status.last_index, silent_ms, now_ms)
         address = Place.of(member.address).address or known.place.address
-        notes = _member_notes(member, progress.get(member.server_id), unhealthy)
+        texts = _member_notes(member, progress.get(member.server_id))
         if member.witness and member.server_id == core.server_id:
-            notes.append("brings another server up to date, which will then lead")
-        notes += _missing_connections(member.server_id, up, met)
+            texts.append("brings another server up to date, which will then lead")
+        texts += _missing_connections(member.server_id, up, met)
         if member.server_id in up and known.unapplied > UNAPPLIED_MAX:
-            notes.append("is applying its log and could not lead yet")
+            texts.append("is applying its log and could not lead yet")
+        notes = [*unhealthy.get(member.server_id, ()), *_problems(*texts)]
         if has_users and known.open:
-            notes.append(OPEN_NOTE)
+            notes.append(_OPEN)
         rows.append(
             [
                 member.server_id,
@@ -88,7 +98,7 @@ def server_rows(
                 known.bolt_address or None,
                 _role(member, core),
                 *numbers,
-                known.note or "; ".join(notes),
+                _problems(known.note) or notes,
                 known.incarnation or None,
                 known.version or None,
             ]
@@ -96,7 +106,16 @@ def server_rows(
     for server_id, known in sorted(met.items()):
         if membership.get(server_id) is None and known.alive:
             rows.append(_outsider(server_id, known, membership.last_used_id))
-    return list(SERVER_COLUMNS), rows
+    for row in rows:
+        notes = row[_NOTE_COLUMN]
+        row[_NOTE_COLUMN] = joined(notes)
+        if with_notes:
+            row.append([{"kind": str(kind), "text": text} for kind, text in notes])
+    return [*SERVER_COLUMNS, "notes"] if with_notes else list(SERVER_COLUMNS), rows
+
+
+def _problems(*texts: str) -> list[ServerNote]:
+    return [ServerNote(NoteKind.PROBLEM, text) for text in texts if text]
 
 
 def _missing_connections(
@@ -143,10 +162,8 @@ def _follower(
     return [health, progress.match_index, lag, silence]
 
 
-def _member_notes(
-    member: MemberEntry, progress: ProgressStatus | None, unhealthy: Mapping[int, str]
-) -> list[str]:
-    notes = [unhealthy[member.server_id]] if member.server_id in unhealthy else []
+def _member_notes(member: MemberEntry, progress: ProgressStatus | None) -> list[str]:
+    notes = []
     if member.replaces:
         notes.append(f"replaces server {member.replaces}")
     if progress is not None and progress.state is ProgressState.SNAPSHOT:
@@ -163,7 +180,7 @@ def _outsider(server_id: int, known: PeerRecord, last_used_id: int) -> list[Any]
     address, bolt = known.place.address or None, known.bolt_address or None
     numbers = ["up", None, None, None]
     process = [known.incarnation or None, known.version or None]
-    return [server_id, address, bolt, role, *numbers, known.note or note, *process]
+    return [server_id, address, bolt, role, *numbers, _problems(known.note or note), *process]
 
 
 # --- Refusals -------------------------------------------------------------------------------------

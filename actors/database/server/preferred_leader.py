@@ -10,7 +10,7 @@ does not keep the leadership, each attempt waits twice as long as the one before
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Container, Mapping
 
 from rayft.actors.database.server.administration_table import PeerRecord
 from rayft.actors.raft.core import RaftCore
@@ -50,7 +50,7 @@ class PreferredLeader:
         self,
         core: RaftCore,
         met: Mapping[int, PeerRecord],
-        unhealthy: Callable[[], Mapping[int, str]],
+        unhealthy: Callable[[], Container[int]],
         now: float,
     ) -> int:
         """The server to which the leader should transfer the leadership now; 0 for none."""
@@ -84,7 +84,7 @@ class PreferredLeader:
 def _able_to_lead(
     core: RaftCore,
     met: Mapping[int, PeerRecord],
-    unhealthy: Mapping[int, str],
+    unhealthy: Container[int],
     silent_ms: int,
     now_ms: int,
 ) -> set[int]:

@@ -26,6 +26,7 @@ from math import inf
 
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
+from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.memory_pool import (
@@ -38,7 +39,6 @@ from rayft.actors.database.rpc.peer_messages import DiskRoom, MemoryRoom
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.actors.database.statements.administration import MEMORY_NOTE
 from rayft.actors.database.statements.refused_writes import ADDING, ALL, LARGE
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.growth import growth_bytes
@@ -106,7 +106,11 @@ class _Room:
         if not short and now - self.refused_at > REFUSED_SECONDS:
             return ""
         writes = "writes" if self.refuses_small_writes else "large writes"
-        return f"{MEMORY_NOTE}: {_usage(memory)}, so {writes} that add data are refused"
+        return f"its memory is nearly full: {_usage(memory)}, so {writes} that add data are refused"
+
+    def notes(self, now: float) -> list[ServerNote]:
+        texts = {NoteKind.PROBLEM: self.disk_trouble(), NoteKind.MEMORY: self.memory_trouble(now)}
+        return [ServerNote(kind, text) for kind, text in texts.items() if text]
 
 
 class RoomWatch:
@@ -189,14 +193,10 @@ class RoomWatch:
         """A description of this server's shortage of memory; empty if there is none."""
         return self._own.memory_trouble(self._clock())
 
-    def troubles(self) -> dict[int, str]:
-        """A description of each server's shortage of disk space or memory, by server id."""
-        now = self._clock()
-        return {
-            server: text
-            for server, room in list(self._rooms.items())
-            if (text := "; ".join(filter(None, (room.disk_trouble(), room.memory_trouble(now)))))
-        }
+    def troubles(self) -> dict[int, list[ServerNote]]:
+        """The notes on each server's shortage of disk space or memory, by server id."""
+        now, rooms = self._clock(), list(self._rooms.items())
+        return {server: notes for server, room in rooms if (notes := room.notes(now))}
 
     def refused_writes(self) -> str:
         """Which writes this leader refuses now (``statements/refused_writes.py``); "" for none."""

@@ -15,6 +15,7 @@ from typing import NoReturn
 from rayft.actors.base import limits
 from rayft.actors.base.errors import Diverged
 from rayft.actors.base.logs import log
+from rayft.actors.base.server_notes import NoteKind, ServerNote, joined
 from rayft.actors.database.databases.standby_reports import notes_of
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.scheduler import Replies
@@ -60,7 +61,7 @@ class StateMachine:
     """
 
     has_graph = True
-    damage = ""  # which databases are damaged here, and the remedy
+    damage: tuple[ServerNote, ...] = ()  # which databases are damaged here, and the remedy
 
     def __init__(
         self, replica: Replica, executor: Executor, host: Host, watch: DigestWatch | None = None
@@ -80,7 +81,7 @@ class StateMachine:
         self.archiving = LogArchiving(replica, executor, self.writer, host)
         self.room = self.writer.room
         self.watch = watch or DigestWatch(host.server_id, run=runtime.run_reads, clock=self._clock)
-        self._unhealthy: dict[int, tuple[float, str]] = {}  # by server: when it said what
+        self._unhealthy: dict[int, tuple[float, Sequence[ServerNote]]] = {}  # who said what, when
         self._known_cluster = replica.cluster_id, replica.format
         self._functions: Mapping[str, bytes] | None = None  # that the engines have
         self._update_executor()
@@ -88,32 +89,31 @@ class StateMachine:
     @property
     def health(self) -> str:
         """A description of this server's health problem; empty if it has none."""
-        if trouble := "; ".join(filter(None, (self.room.disk_trouble, self.damage))):
-            return trouble
-        if self.watch.undecided:
-            return (
-                f"the servers' graphs differ as of log index {self.watch.undecided}, and no "
-                "majority agrees"
-            )
-        return ""
+        return joined(self._problems())
 
-    def note_health(self, peer: int, text: str) -> None:
-        """Record another server's health problem; an empty text ends it."""
-        self._unhealthy[peer] = (self._clock() if text else -inf), text
+    def _problems(self) -> list[ServerNote]:
+        full = [ServerNote(NoteKind.PROBLEM, text)] if (text := self.room.disk_trouble) else []
+        if full or self.damage or not self.watch.undecided:
+            return [*full, *self.damage]
+        text = f"the servers' graphs differ as of log index {self.watch.undecided}"
+        return [ServerNote(NoteKind.PROBLEM, f"{text}, and no majority agrees")]
 
-    def unhealthy(self) -> dict[int, str]:
+    def note_health(self, peer: int, *notes: ServerNote) -> None:
+        """Record another server's health problems; without notes it has none any more."""
+        self._unhealthy[peer] = (self._clock() if notes else -inf), notes
+
+    def unhealthy(self) -> dict[int, Sequence[ServerNote]]:
         """The health problems of this server and of others, by server id.
 
         Any thread may call it.
         """
-        since = self._clock() - UNHEALTHY_SECONDS
-        found = self.room.troubles()
-        found |= {peer: text for peer, (at, text) in list(self._unhealthy.items()) if at > since}
-        texts = self.health, self.room.memory_trouble, self.archiving.health
-        replica, now = self.replica, self.executor.runtime.time_of_day()
-        standby = notes_of(replica.standby, replica.databases.directory, now)
-        health = "; ".join(filter(None, (*texts, *standby)))
-        return {**found, self.host.server_id: health} if health else found
+        since, replica = self._clock() - UNHEALTHY_SECONDS, self.replica
+        told = {peer: notes for peer, (at, notes) in list(self._unhealthy.items()) if at > since}
+        texts = {NoteKind.MEMORY: self.room.memory_trouble, NoteKind.PROBLEM: self.archiving.health}
+        own = self._problems() + [ServerNote(kind, text) for kind, text in texts.items() if text]
+        now = self.executor.runtime.time_of_day()
+        own += notes_of(replica.standby, replica.databases.directory, now)
+        return {**self.room.troubles(), **told, **({self.host.server_id: own} if own else {})}
 
     # ----------------------------------------------------------------- the log
 
@@ -292,7 +292,7 @@ class StateMachine:
         elif isinstance(note, ImageWanted):
             if peer not in self.host.witnesses():
                 text = f"diverged, and is being sent another state: {note.offset} bytes so far"
-                self.note_health(peer, text)
+                self.note_health(peer, ServerNote(NoteKind.PROBLEM, text))
             self.host.send_image(peer, note)
         elif isinstance(note, (DiskRoom, MemoryRoom)):
             self.room.on_report(peer, note)

@@ -6,20 +6,11 @@ from dataclasses import replace
 
 from rayft.actors.base.addresses import join_host_port, parse_address
 from rayft.actors.base.config import SERVER_ID_MAX
-from rayft.actors.database.databases.standby_reports import STANDBY_NOTE
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.syntax.commands import AddServer, Command, ReplaceServer, ServerAction
 from rayft.graph.errors import CypherSyntaxError
 
-__all__ = [
-    "DAMAGE_NOTE",
-    "MEMORY_NOTE",
-    "OPEN_NOTE",
-    "SERVER_COLUMNS",
-    "checked",
-    "obstacles",
-    "parse_server_action",
-]
+__all__ = ["SERVER_COLUMNS", "checked", "parse_server_action"]
 
 # What SHOW SERVERS shows of each server; docs/guides/membership.md explains them.
 SERVER_COLUMNS = [
@@ -35,28 +26,6 @@ SERVER_COLUMNS = [
     "incarnation",
     "version",
 ]
-# The one note that speaks of no trouble with the server. Notes are joined by "; ".
-OPEN_NOTE = (
-    "treats every client as an administrator, although there are users: start it with "
-    "--auth_enabled"
-)
-# How a note begins that says that a server is short of memory.
-MEMORY_NOTE = "its memory is nearly full"
-# Likewise, that some of its blocks are damaged. It serves the other databases.
-DAMAGE_NOTE = "has damaged blocks"
-
-
-def obstacles(notes: str) -> list[str]:
-    """Those of a server's notes in SHOW SERVERS that forbid stopping another server.
-
-    Lack of memory is not among them: all servers have it at once, and a higher limit takes a
-    restart of each. Neither is what a standby lacks of another cluster.
-    """
-    return [
-        n
-        for n in notes.split("; ")
-        if n and n != OPEN_NOTE and not n.startswith((MEMORY_NOTE, STANDBY_NOTE))
-    ]
 
 
 def parse_server_action(text: str) -> ServerAction:

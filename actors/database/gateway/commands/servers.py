@@ -46,9 +46,9 @@ async def ask_all(
     return dict(zip(servers, await asyncio.gather(*map(ask, servers)), strict=True))
 
 
-async def administer(caller: Caller, action: c.ServerAction) -> Table:
+async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool = False) -> Table:
     """Have the leader show or change the servers. Raises what ``Caller.administer`` raises."""
-    request = requests.Administer(query=str(checked(action)))
+    request = requests.Administer(query=str(checked(action)), with_notes=with_notes)
     try:
         fields, rows = await caller.administer(request, changes=action != c.ShowServers())
     except GraphError as error:
@@ -56,6 +56,13 @@ async def administer(caller: Caller, action: c.ServerAction) -> Table:
             raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE) from None
         raise
     return fields, rows
+
+
+async def _show_servers(context: Context, action: c.ShowServers) -> Table:
+    """As in other commands, only YIELD shows all columns."""
+    selection = context.step.command.selection
+    yields = selection is not None and (selection.all_columns or bool(selection.yields))
+    return await administer(context.caller, action, with_notes=yields)
 
 
 async def _restart(context: Context, action: c.RestartServer) -> Table:
@@ -107,6 +114,7 @@ FUNCTIONS: Final[dict[type, Any]] = {
     **dict.fromkeys(
         get_args(c.ServerAction), lambda context, action: administer(context.caller, action)
     ),
+    c.ShowServers: _show_servers,
     c.RestartServer: _restart,
     c.ShowRaftInfo: _raft_info,
     c.ShowStorageInfo: _storage_info,

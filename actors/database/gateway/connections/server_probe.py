@@ -10,6 +10,7 @@ import asyncio
 from typing import Any
 
 from rayft.actors.base.errors import RayftError
+from rayft.actors.base.server_notes import NoteKind, joined, obstacles
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.router import Router
@@ -17,7 +18,6 @@ from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.commands.servers import administer
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.rpc.requests import RaftInfo, StorageInfo
-from rayft.actors.database.statements.administration import DAMAGE_NOTE, obstacles
 from rayft.actors.database.statements.refused_writes import LARGE, refusal_text
 from rayft.graph.cypher.syntax.commands import ShowServers
 from rayft.graph.errors import GraphError
@@ -84,7 +84,7 @@ class ServerProbe:
         try:
             async with asyncio.timeout(CATCH_UP_SECONDS_MAX):
                 while True:
-                    columns, rows = await administer(self._caller, ShowServers())
+                    columns, rows = await administer(self._caller, ShowServers(), with_notes=True)
                     servers = [dict(zip(columns, row, strict=True)) for row in rows]
                     if target is None:
                         target = max(row["match_index"] or 0 for row in servers)
@@ -104,8 +104,8 @@ def _problem(servers: list[Row], server_id: int, target: int) -> str:
     if row["health"] != "up":
         return f"The leader does not hear server {server_id}."
     # One damaged database must not take all servers out of a load balancer.
-    if troubles := [note for note in obstacles(row["note"]) if not note.startswith(DAMAGE_NOTE)]:
-        return f"Server {server_id}: {'; '.join(troubles)}."
+    if troubles := [note for note in obstacles(row) if note.kind != NoteKind.DAMAGE]:
+        return f"Server {server_id}: {joined(troubles)}."
     if (lacking := target - (row["match_index"] or 0)) > 0:
         return f"Server {server_id} lacks {lacking} entries of the log."
     return ""

@@ -11,6 +11,7 @@ from typing import NoReturn
 from rayft.actors.base import formats
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import log
+from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.database import owner_of
 from rayft.actors.database.rpc.peer_messages import SendNote
 from rayft.actors.database.rpc.repair_messages import (
@@ -26,7 +27,6 @@ from rayft.actors.database.server.repair.owners import owners_of
 from rayft.actors.database.server.repair.rebuilding import Rebuilder, SideReplica
 from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
-from rayft.actors.database.statements.administration import DAMAGE_NOTE
 from rayft.actors.database.storage.checkpoint import Checkpoint, StoredGraphs
 from rayft.actors.database.storage.damage import DamageError, UnderRepair
 from rayft.actors.database.storage.snapshots import SnapshotStore
@@ -131,7 +131,7 @@ class Repairer:
 
     def on_note(self, peer: int, note: RepairNote) -> None:
         if isinstance(note, DamageReport):
-            self._machine.note_health(peer, note.text)
+            self._machine.note_health(peer, *note.notes)
         elif isinstance(note, BlocksWanted):
             self._send(peer, self._lending.blocks(peer, note))
         elif isinstance(note, CheckpointWanted):
@@ -343,17 +343,19 @@ class Repairer:
             away = set(self._members()) - set(self._connected())
             first = f"Start server {min(away)}, which may have one. Otherwise: " if away else ""
             texts.append(
-                f"{DAMAGE_NOTE} in the database {self._named(lost)}, and no running server has a "
-                f"good copy. {first}{_REMEDY}"
+                f" in the database {self._named(lost)}, and no running server has a good copy. "
+                f"{first}{_REMEDY}"
             )
         if damaged - lost:
-            texts.append(f"{DAMAGE_NOTE} in {self._named(damaged - lost)}, and is repairing them")
+            texts.append(f" in {self._named(damaged - lost)}, and is repairing them")
+        if not (texts or self.beyond_repair) and (self._damage.missing or self._damage.copies):
+            texts.append(", and is replacing them")
+        notes = [ServerNote(NoteKind.DAMAGE, f"has damaged blocks{text}") for text in texts]
         if self.beyond_repair:
-            texts.append(f"{self.beyond_repair}. Make a backup, and restore it into a new cluster")
-        if not texts and (self._damage.missing or self._damage.copies):
-            texts.append(f"{DAMAGE_NOTE}, and is replacing them")
-        before, machine.damage = machine.damage, "; ".join(texts)
-        if (before or texts) and (leader := machine.replica.soft_state.leader) in self._peers():
+            text = f"{self.beyond_repair}. Make a backup, and restore it into a new cluster"
+            notes.append(ServerNote(NoteKind.PROBLEM, text))
+        before, machine.damage = machine.damage, tuple(notes)
+        if (before or notes) and (leader := machine.replica.soft_state.leader) in self._peers():
             self._send(leader, DamageReport(machine.damage))
 
     def _hand_over(self) -> None:

@@ -12,7 +12,6 @@ from bolt_cluster import BoltCluster
 
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.cluster_status import status_of
-from rayft.actors.database.statements.administration import OPEN_NOTE
 
 MEMORY = [[1, "memory_usage", 300 * 2**20], [1, "disk_usage", 2**20], [2, "vertex_count", 5]]
 
@@ -44,7 +43,12 @@ DOWN = {"health": "down", "lag": None}
         ([row(1, "leader"), row(2, **DOWN), row(3, "witness")], 0, [2], ["server 2 is down"]),
         ([row(1), row(2, **DOWN), row(3, "witness")], 0, [], ["no server leads"]),
         ([row(1, "leader"), row(2), row(3), row(4, "removed", **DOWN)], 1, [1, 2, 3, 4], []),
-        ([row(1, "leader", note=OPEN_NOTE), row(2), row(3)], 1, [1, 2, 3], []),
+        (
+            [row(1, "leader", notes=[{"kind": "authentication", "text": "a; b"}]), row(2), row(3)],
+            1,
+            [1, 2, 3],
+            [],
+        ),
         (
             [row(1, "leader"), row(2), row(3, note="its disk is nearly full")],
             1,

@@ -11,7 +11,6 @@ import pytest
 from rayft.actors.cli import administration_commands
 from rayft.actors.cli.command_client import NotNow
 from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
-from rayft.actors.database.statements.administration import OPEN_NOTE
 from rayft.graph.cypher.syntax.commands import RestartServer
 
 
@@ -87,6 +86,8 @@ def test_one_alone() -> None:
         ({"health": "down"}, "server 3 is down"),
         ({"role": "joining"}, "server 3 is joining"),
         ({"note": "its disk is nearly full"}, "server 3: its disk is nearly full"),
+        ({"notes": [{"kind": "damage", "text": "rots"}]}, "server 3: rots"),
+        ({"notes": [{"kind": "of a later release", "text": "burns"}]}, "server 3: burns"),
     ],
 )
 def test_nothing_is_begun_unless_all_is_well(change: dict[str, Any], reason: str) -> None:
@@ -96,8 +97,17 @@ def test_nothing_is_begun_unless_all_is_well(change: dict[str, Any], reason: str
     assert cluster.restarted == []
 
 
-def test_servers_that_ask_for_no_password_can_be_restarted() -> None:
-    cluster = Cluster(row(1, "leader", note=OPEN_NOTE), row(2, note=OPEN_NOTE), row(3))
+@pytest.mark.parametrize(
+    "told",
+    [
+        *({"notes": [{"kind": kind, "text": "a; b"}]} for kind in ("memory", "standby")),
+        {"notes": [{"kind": "authentication", "text": "is open"}]},
+        # Release 0.3.0 has only the text.
+        {"note": "its memory is nearly full: 9 of 10; treats every client as an administrator, a"},
+    ],
+)
+def test_notes_that_hold_up_no_restart(told: dict[str, Any]) -> None:
+    cluster = Cluster(row(1, "leader", **told), row(2, **told), row(3))
     cluster.run()
     assert cluster.restarted == [2, 3, 1]
 

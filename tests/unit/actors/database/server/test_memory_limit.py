@@ -103,7 +103,8 @@ def test_the_voter_with_the_least_room_decides(
     server.memory.used_mib = used_mib
     cluster.pass_time(2.0)
     assert storage(cluster).get("refused_writes") == refused
-    assert list(leader.machine.unhealthy()) == ([server.id] if refused else [])
+    kinds = {s: [note.kind for note in notes] for s, notes in leader.machine.unhealthy().items()}
+    assert kinds == ({server.id: ["memory"]} if refused else {})
     reply = cluster.write(LARGE)
     assert is_refused(reply) == large
     assert (b"Server %d has no room in memory" % server.id in reply.body) == large

@@ -48,7 +48,7 @@ def test_nobody_is_preferred_who_could_not_lead(monkeypatch: pytest.MonkeyPatch)
     assert cluster.pass_time(10, lambda: leader(cluster) in (1, 3))
     first = leader(cluster)
     machine = cluster.servers[first].machine
-    monkeypatch.setattr(machine, "unhealthy", lambda: {2: "its disk is nearly full"})
+    monkeypatch.setattr(machine, "unhealthy", lambda: {2: [("problem", "its disk is nearly full")]})
     cluster.servers[2].cut = False
     assert not waits_for(cluster, 2, 20)
     monkeypatch.setattr(machine, "unhealthy", dict)

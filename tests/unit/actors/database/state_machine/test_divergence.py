@@ -482,11 +482,11 @@ def test_show_servers_tells_what_is_the_matter() -> None:
     leader.assembly.send_image = lambda peer, wanted: None  # it stays as it is
     victim.start()
     cluster.pass_time(3.0)
-    assert "diverged" in leader.machine.unhealthy()[victim.id]
+    assert "diverged" in leader.machine.unhealthy()[victim.id][0].text
     other = next(s for s in cluster.servers.values() if s is not victim and s is not leader)
     other.disk.free = 1 << 20
     cluster.pass_time(3.0)
-    assert "nearly full" in leader.machine.unhealthy()[other.id]
+    assert "nearly full" in leader.machine.unhealthy()[other.id][0].text
     reply = cluster.ask(Administer, "SHOW SERVERS")
     (fields, rows), _ = unpack(reply.body, 0, RESULTS)
     notes = {row[fields.index("id")]: row[fields.index("note")] for row in rows}

@@ -273,7 +273,7 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
         world.archiver.turn()
     assert world.said == ["the log is not archived at present: no space left"]
     leader = world.machines.leader.machine
-    assert "the log is archived only up to 2026-12-24 06:00:" in leader.unhealthy()[1]
+    assert "the log is archived only up to 2026-12-24 06:00:" in leader.unhealthy()[1][0].text
     # Nothing is lost as long as the servers have it.
     monkeypatch.setattr(world.place, "write", write)
     world.archiver.turn()
@@ -288,7 +288,7 @@ def test_a_place_that_is_away_too_long(world: World, monkeypatch: pytest.MonkeyP
     world.archiver = world.new_archiver()
     world.gone = len(world.machines.log) - 1
     leader.archiving.lost = leader.replica.archived.index
-    assert "a part behind that is lost" in leader.unhealthy()[1]
+    assert "a part behind that is lost" in leader.unhealthy()[1][0].text
     monkeypatch.setattr(world.place, "write", write)
     world.archiver.turn()
     assert "has a gap: the servers dropped a part of the log" in world.said[-1]

@@ -10,9 +10,8 @@ import pytest
 
 from rayft.actors.base.errors import NoLeader
 from rayft.actors.database.gateway.connections import server_probe
-from rayft.actors.database.statements.administration import DAMAGE_NOTE, MEMORY_NOTE, OPEN_NOTE
 
-WELL = {"id": 2, "role": "follower", "health": "up", "match_index": 10, "note": ""}
+WELL = {"id": 2, "role": "follower", "health": "up", "match_index": 10, "notes": []}
 
 
 def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) -> list[str]:
@@ -22,7 +21,7 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
     async def answers(*_: Any) -> None:
         await asyncio.sleep(0)
 
-    async def show_servers(*_: Any) -> Any:
+    async def show_servers(*_: Any, with_notes: bool) -> Any:
         table = left.pop(0) if left else NoLeader("no leader")
         if isinstance(table, Exception):
             raise table
@@ -47,9 +46,7 @@ def verdicts(monkeypatch: pytest.MonkeyPatch, *tables: Any, callers: int = 1) ->
         {},
         {"role": "witness"},
         {"role": "learner"},
-        {"note": OPEN_NOTE},
-        {"note": MEMORY_NOTE},
-        {"note": DAMAGE_NOTE},
+        *({"notes": [{"kind": k, "text": "a; b"}]} for k in ("authentication", "memory", "damage")),
     ],
 )
 def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) -> None:
@@ -64,7 +61,10 @@ def test_a_member_with_the_whole_log(monkeypatch: pytest.MonkeyPatch, row: Any) 
         ((10, {"health": "down", "match_index": None}), "does not hear"),
         ((10, {"role": "joining"}), "not a full member"),
         ((10, {"id": 3}), "not a full member"),
-        ((10, {"note": "is applying its log"}), "is applying its log"),
+        (
+            (10, {"notes": [{"kind": "problem", "text": "is applying its log"}]}),
+            "is applying its log",
+        ),
     ],
 )
 def test_why_not(monkeypatch: pytest.MonkeyPatch, table: Any, reason: str) -> None:

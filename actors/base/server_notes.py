@@ -1,0 +1,57 @@
+"""What SHOW SERVERS notes of a server. Programs decide by a note's kind; its text is for people."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from enum import StrEnum
+from typing import Any, NamedTuple
+
+__all__ = ["NoteKind", "ServerNote", "joined", "notes_of_row", "obstacles"]
+
+
+class NoteKind(StrEnum):
+    """The subject of a note."""
+
+    PROBLEM = "problem"  # any other
+    DAMAGE = "damage"  # some databases have damaged blocks; the server serves the others
+    MEMORY = "memory"
+    STANDBY = "standby"  # this cluster does not follow its source well
+    AUTHENTICATION = "authentication"  # the server asks for no password
+
+
+class ServerNote(NamedTuple):
+    """One note. Its kind is a ``NoteKind``, or a word that a later release has added."""
+
+    kind: str
+    text: str
+
+
+# These kinds do not forbid stopping another server. All servers lack memory at once, and a higher
+# limit takes a restart of each.
+_NO_OBSTACLES = (NoteKind.MEMORY, NoteKind.STANDBY, NoteKind.AUTHENTICATION)
+# Release 0.3.0 gives only the joined texts. These are the beginnings of those that are no problem.
+_LAST_RELEASE = {
+    "its memory is nearly full": NoteKind.MEMORY,
+    "treats every client as an administrator": NoteKind.AUTHENTICATION,
+    "": NoteKind.PROBLEM,
+}
+
+
+def joined(notes: Iterable[ServerNote]) -> str:
+    """The texts of some notes as one."""
+    return "; ".join([note.text for note in notes])
+
+
+def notes_of_row(row: Mapping[str, Any]) -> list[ServerNote]:
+    """The notes in a row of SHOW SERVERS YIELD *."""
+    if "notes" in row:
+        return [ServerNote(note["kind"], note["text"]) for note in row["notes"]]
+    return [
+        ServerNote(next(k for start, k in _LAST_RELEASE.items() if text.startswith(start)), text)
+        for text in filter(None, (row["note"] or "").split("; "))
+    ]
+
+
+def obstacles(row: Mapping[str, Any]) -> list[ServerNote]:
+    """Those notes in a row of SHOW SERVERS YIELD * that forbid stopping another server."""
+    return [note for note in notes_of_row(row) if note.kind not in _NO_OBSTACLES]
