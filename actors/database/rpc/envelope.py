@@ -232,8 +232,6 @@ class Sender:
         if not self.sender_of(data):  # 0.3.0 uses version 2 until it has been introduced
             return 0
         taken = self._taken_heads  # of before the check: another thread may ``join`` meanwhile
-        offset: int
-        sender: int
         _, offset, sender, incarnation, cluster, name, format = _HEAD.unpack_from(data)
         if offset < _HEAD.size:
             return 0
@@ -247,7 +245,7 @@ class Sender:
             del taken[head]
         if offset == _HEAD.size and sender in self._members:
             taken[data[:offset]] = sender
-        return offset
+        return int(offset)
 
     def _objection(self, sender: int, incarnation: int, cluster: bytes, directory: str) -> str:
         known = "" if cluster == _NO_CLUSTER else cluster.hex()
