@@ -104,8 +104,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
     pieces: list[str] = []
     copied = copied_before = 0  # how much of the text is in the pieces; before the last literal
     lifts = narrow = called = False
-    depth = 0
-    floor = 0  # the depth at which clauses stand: they may stand in CALL { }
+    depth = floor = 0  # clauses stand at the depth ``floor``: they may stand in CALL { }
     outer: list[int] = []
     before = ""  # the token before: a word in upper case, a symbol, or what it was
     for match in TOKEN_PATTERN.finditer(text):

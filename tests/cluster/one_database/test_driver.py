@@ -418,6 +418,8 @@ def test_storage_info_of_all_servers(cluster: Cluster) -> None:
         "reader_queries",
         "queries_run_by_readers",
         "readers_lost",
+        "trigger_backlog",
+        "trigger_failures",
         "ttl_nodes_deleted",
         "ttl_relationships_deleted",
         "ttl_failures",
