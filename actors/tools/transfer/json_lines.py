@@ -68,7 +68,8 @@ class JsonLinesWriter:
                 continue
             if kind == JSON:
                 values[name] = json_form(value)
-                types |= {} if values[name] == value else {name: kind}
+                if values[name] != value:
+                    types[name] = kind
                 continue
             texts = member_texts(value)
             values[name] = text_of(value) if texts is None else texts
