@@ -222,7 +222,7 @@ def table(results: dict[str, Figures], connections: Sequence[int]) -> str:
     ours = results[names[0]]
     for count in connections:
         for work in WORK:
-            rate, median, _ = ours[work, count]
+            rate, median = ours[work, count].rate, ours[work, count].median_seconds
             one = count == 1
             title = f"{work}: " + ("p50, 1 connection" if one else f"a second, {count} connections")
             cells = [f"{median * 1e3:.2f} ms" if one else f"{rate:,.0f}"]
