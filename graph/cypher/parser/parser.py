@@ -94,6 +94,10 @@ from rayft.graph.errors import CypherSyntaxError
 
 __all__ = ["Parser", "parse"]
 
+# A part behind NEXT that begins so has its own database. Others, such as FILTER, keep the last.
+_OWN_DATABASE: Final = frozenset(
+    {"CALL", "CREATE", "MATCH", "MERGE", "OPTIONAL", "RETURN", "UNWIND", "USE", "WHEN", "WITH"}
+)
 _READING: Final = (Match, Unwind, CallProcedure, CallSubquery)
 # What reading a clause inside a clause takes from the stack, in levels of nesting.
 _CLAUSE_LEVELS: Final = 4
@@ -215,6 +219,7 @@ class Parser(ExpressionParser):
                 )
             clauses += before_next(query, self._given, position)
             self._given = column_names(query, self._given)
+            self.after_use = self.kinds[self.at] not in _OWN_DATABASE
             query = self._union()
         if clauses:
             query = Query((SingleQuery((*clauses, *as_clauses(query, self._given, position))),), ())

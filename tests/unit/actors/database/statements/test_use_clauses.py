@@ -42,7 +42,7 @@ from rayft.graph.cypher.parser.parser import parse
         ("«USE abc» { RETURN 1 AS x UNION RETURN 2 AS x }", "abc", False),
         ("«USE abc» WHEN true THEN RETURN 1 AS next ELSE RETURN 2 AS next", "abc", False),
         ("«USE abc» MATCH (next) WHERE next.a OR 1 < next RETURN next", "abc", False),
-        ("«USE abc» RETURN 1 AS x NEXT FILTER x > 0 RETURN x", "abc", True),
+        ("«USE abc» RETURN 1 AS x NEXT FILTER x > 0 RETURN x", "abc", False),
     ],
 )
 def test_clauses_are_found_and_blanked(marked: str, names: str, partial: bool) -> None:
