@@ -205,8 +205,9 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
     """Start everything in the plan, stay until ``shutdown.stopped`` is set, and stop it again."""
     from rayft.actors.launch import ray_node
     from rayft.actors.platform import ray_patches
+    from rayft.actors.platform.process_memory import is_scarce
 
-    if plan.queries.server_bytes_max:  # for all that Ray starts: see ``process_memory.py``
+    if is_scarce(plan.queries.server_bytes_max, len(plan.servers)):  # for all that Ray starts
         os.environ.setdefault("PYTHONMALLOC", "malloc")
     if embedded := _is_embedded(plan):
         ray_node.prepare_embedded()

@@ -2,8 +2,8 @@
 
 A server has one allocator for Python's objects, which the command chooses before the start
 (``PYTHONMALLOC``). Python's own is the fastest, but it returns a block of a MiB only when all
-objects in it are free, so a few survivors of a large query hold on to many. With ``--memory_limit``
-objects therefore come from ``malloc``, where a survivor holds on to a few pages at most.
+objects in it are free, so a few survivors of a large query hold on to many. Where memory is
+scarce, objects therefore come from ``malloc``, where a survivor holds on to a few pages at most.
 
 ``malloc`` is jemalloc where the process was started with it (``jemalloc.py``), and else that of the
 C library. A server asks it to return its free pages. It uses a single arena, which costs nothing
@@ -33,11 +33,20 @@ from pathlib import Path
 
 from rayft.actors.platform.prctl import refuse_huge_pages
 
-__all__ = ["MeasuredMemory", "ProcessMemory", "RealMemory", "cgroup_folders", "machine_bytes"]
+__all__ = [
+    "MeasuredMemory",
+    "ProcessMemory",
+    "RealMemory",
+    "cgroup_folders",
+    "is_scarce",
+    "machine_bytes",
+]
 
 _M_ARENA_MAX = -8  # malloc.h of glibc
 _PURGE_ALL = b"arena.4096.purge"  # jemalloc(3): the number is MALLCTL_ARENAS_ALL
 _YOUNG_OBJECTS_MAX = 20_000
+# With so much of a machine's memory for each server, what Python's allocator holds does not matter.
+_AMPLE_BYTES = 2 * 2**30
 # The files with limits, by version. Above memory.high, Linux slows a process almost to a halt.
 _CGROUP_FILES = {1: ("memory.limit_in_bytes",), 2: ("memory.max", "memory.high")}
 
@@ -120,6 +129,11 @@ def _shared_bytes() -> int:
     }
     anonymous = sizes.get("Anonymous", 0)
     return 1024 * (anonymous - sizes.get("Pss_Anon", anonymous))
+
+
+def is_scarce(limit_bytes: int, servers: int, root: Path = Path("/")) -> bool:
+    """Whether so many servers on this machine, each with this limit (0: none), need ``malloc``."""
+    return bool(limit_bytes) or machine_bytes(root) < servers * _AMPLE_BYTES
 
 
 def machine_bytes(root: Path = Path("/")) -> int:

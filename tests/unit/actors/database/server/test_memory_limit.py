@@ -28,7 +28,7 @@ from rayft.actors.database.rpc.requests import (
 from rayft.actors.database.server import reclaimer
 from rayft.actors.database.server.reclaimer import servers_on_host
 from rayft.actors.database.state_machine.log_commands import FRAGMENT_BYTES
-from rayft.actors.platform.process_memory import ProcessMemory, machine_bytes
+from rayft.actors.platform.process_memory import ProcessMemory, is_scarce, machine_bytes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
@@ -474,6 +474,8 @@ def test_cgroups(tmp_path: Path, cgroup: str, files: dict[str, Any], mib: int | 
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(f"{value}\n")
     assert machine_bytes(tmp_path) == (mib * MIB if mib else host_bytes)
+    assert is_scarce(0, 1, tmp_path) == bool(mib or host_bytes < 2048 * MIB)
+    assert is_scarce(2**40, 1, tmp_path)
 
 
 @pytest.mark.parametrize(
