@@ -256,7 +256,7 @@ class Schema:
         self.constraints: MutableMapping[str, ConstraintInfo] = {}
         self.by_label: MutableMapping[str, tuple[Index, ...]] = {}
         self.by_type: MutableMapping[str, tuple[Index, ...]] = {}
-        # By entity and key.
+        # By entity and key; cut off after one more than ``_FEW_RULES``.
         self._by_key: MutableMapping[tuple[str, str], tuple[Index, ...]] = {}
         # By entity and label or type. A constraint comes with its place in the order of creation.
         self._described: MutableMapping[tuple[str, str], tuple[IndexInfo, ...]] = {}
@@ -297,7 +297,8 @@ class Schema:
         for name in info.labels:
             _append(self.by_label if info.entity == NODE else self.by_type, name, index)
         for key in dict.fromkeys(info.top_keys):
-            _append(self._by_key, (info.entity, key), index)
+            if len(self._by_key.get((info.entity, key), ())) <= _FEW_RULES:
+                _append(self._by_key, (info.entity, key), index)
 
     def _remove_index(self, index: Index) -> None:
         """Undo ``_add_index`` for an index that neither covers another nor is covered."""
@@ -313,8 +314,17 @@ class Schema:
             for name in info.labels:
                 _remove(self.by_label if info.entity == NODE else self.by_type, name, index)
             for key in dict.fromkeys(info.top_keys):
-                _remove(self._by_key, (info.entity, key), index)
+                self._remove_by_key(info.entity, key, index)
         del self._by_form[_form(info)]
+
+    def _remove_by_key(self, entity: str, key: str, index: Index) -> None:
+        listed = self._by_key[entity, key]
+        if len(listed) <= _FEW_RULES:
+            _remove(self._by_key, (entity, key), index)
+        elif index in listed:  # one that was cut off takes its place
+            alike = (one for one in self.filled if one.info.entity == entity)
+            with_key = [one for one in alike if key in one.info.top_keys]
+            self._by_key[entity, key] = tuple(with_key[: _FEW_RULES + 1])
 
     def _add_constraint(self, rule: ConstraintInfo) -> None:
         self._last_place += 1

@@ -38,6 +38,7 @@ WITH_SERVERS = {
     "branches",
     "bulk_import",
     "databases",
+    "expiry",
     "failover",
     "handle",
     "idle",

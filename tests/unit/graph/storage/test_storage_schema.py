@@ -6,6 +6,8 @@ from contextlib import suppress
 from random import Random
 from typing import Any
 
+import pytest
+
 from rayft.graph.errors import SchemaError
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec, Schema
 from rayft.graph.storage.store import Root
@@ -22,7 +24,9 @@ def _tables(schema: Schema) -> list[Any]:
     ]
 
 
-def test_indexes_and_constraints_come_and_go() -> None:
+@pytest.mark.parametrize("few", [1, 6])
+def test_indexes_and_constraints_come_and_go(monkeypatch: pytest.MonkeyPatch, few: int) -> None:
+    monkeypatch.setattr("rayft.graph.storage.schema._FEW_RULES", few)
     random, root, write_set = Random(1), Root.empty(), WriteSet()
     write_set.create_node(0, ("A", "B"), {"x": 1, "y": 2})
     root.apply(write_set)
