@@ -226,7 +226,7 @@ def decode_note(data: bytes) -> Note:
             return EmptyEntryWanted(_ENTRY_FORM.unpack(data)[1])
         if data[0] == _ASKED and len(data) == _ASKED_FORM.size:
             return FreshnessAsked(*_ASKED_FORM.unpack(data)[1:])
-        if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size:
+        if data[0] == _ANSWERED and len(data) == _ANSWERED_FORM.size and not any(data[5:9]):
             return FreshnessTold(*_ANSWERED_FORM.unpack(data)[1:])
         if data[0] == _CONNECTED:
             _, unapplied, count = _CONNECTED_HEAD.unpack_from(data)
