@@ -40,7 +40,7 @@ __all__ = ["Expiry"]
 
 # One transaction deletes so many expired entities, and so many relationships of expired nodes. A
 # *hub*, which has more, loses its relationships first.
-ENTITIES_MAX = 1_000
+ENTITIES_MAX = 250
 ATTACHED_MAX = 10_000
 # Other databases go on when a transaction has taken so long, as one that waits for a lock does.
 PATIENCE_SECONDS = 1.0
