@@ -54,7 +54,8 @@ def apply_logged(database: Database, write_sets: Sequence[bytes]) -> None:
 
 def _apply_as_one(database: Database, packed: list[bytes]) -> bool:
     """Returns False and changes nothing if the write sets are not valid as a single one."""
-    whole = WriteSet([*chain.from_iterable(map(unpack, packed))], is_checked=True)
+    steps, triggers = zip(*map(unpack, packed), strict=True)
+    whole = WriteSet([*chain(*steps)], triggers=(*chain(*triggers),), is_checked=True)
     try:
         database.apply(whole, b"")  # the packed form has nothing for the change log
     except CorruptionError:

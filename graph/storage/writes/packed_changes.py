@@ -2,7 +2,7 @@
 
 ::
 
-    "RP", an array of changes (``entity_changes.py``), u32 CRC-32 of all before it
+    "RP", [changes (``entity_changes.py``), changes of triggers], u32 CRC-32 of all before it
 
 A library encodes and decodes it in one call. Values other than null, booleans, numbers and strings
 are an extension that holds the bytes of ``value_codec.py``. The form is only for the log and the
@@ -30,6 +30,7 @@ from rayft.graph.storage.entity_changes import (
     NodeValue,
     RelationshipValue,
 )
+from rayft.graph.storage.triggers import TriggerChange
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode
 
@@ -43,8 +44,8 @@ _BYTES_MAX = 65_535
 _STEPS_MAX = 4_096
 _PLAIN = frozenset([type(None), bool, int, float, str])
 _VALUE_EXTENSION = 1
-# All that a write set takes into the log besides its steps.
-_annexes = attrgetter(*[f.name for f in fields(WriteSet) if f.compare and f.name != "steps"])
+# All that a write set takes into the log besides its steps and its changes of triggers.
+_annexes = attrgetter(*{f.name for f in fields(WriteSet) if f.compare} - {"steps", "triggers"})
 
 
 def pack(write_set: WriteSet) -> bytes | None:
@@ -64,7 +65,7 @@ def pack(write_set: WriteSet) -> bytes | None:
         elif kind not in ENTITY_CHANGES:
             return None
     try:
-        data = _MAGIC + _ENCODER.encode(changes)
+        data = _MAGIC + _ENCODER.encode((changes, write_set.triggers))
     except (TypeError, UnicodeEncodeError):  # a subclass of str, or half of a surrogate pair
         return None
     return data + _CHECKSUM.pack(zlib.crc32(data)) if len(data) <= _BYTES_MAX else None
@@ -74,8 +75,8 @@ def is_packed(data: bytes) -> bool:
     return data.startswith(_MAGIC)
 
 
-def unpack(data: bytes) -> list[EntityChange]:
-    """Decode the packed form. Raises ``CorruptionError`` if the bytes are not valid."""
+def unpack(data: bytes) -> tuple[list[Any], tuple[TriggerChange, ...]]:
+    """Decode the packed form into steps and changes of triggers. Raises ``CorruptionError``."""
     end = -_CHECKSUM.size
     if data[end:] != _CHECKSUM.pack(zlib.crc32(data[:end])):
         raise CorruptionError("a write set is damaged: its checksum does not fit")
@@ -87,7 +88,10 @@ def unpack(data: bytes) -> list[EntityChange]:
 
 def decode_logged(data: bytes) -> WriteSet:
     """Decode a write set of the log, in either form. Raises ``CorruptionError``."""
-    return WriteSet([*unpack(data)], []) if is_packed(data) else decode(data)
+    if not is_packed(data):
+        return decode(data)
+    steps, triggers = unpack(data)
+    return WriteSet(steps, [], triggers=triggers)
 
 
 def _wrapped(value: Any) -> Any:
@@ -105,4 +109,4 @@ def _unwrapped(extension: int, data: memoryview) -> Any:
 
 
 _ENCODER = Encoder()
-_DECODER = Decoder(list[EntityChange], ext_hook=_unwrapped)
+_DECODER = Decoder(tuple[list[EntityChange], tuple[TriggerChange, ...]], ext_hook=_unwrapped)

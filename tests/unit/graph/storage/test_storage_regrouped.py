@@ -15,6 +15,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.entity_changes import NewNode, NewRelationship, NodeDeleted, NodeValue
 from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.triggers import Dequeue, Enqueue, Firing
 from rayft.graph.storage.write_set import WriteSet, checked_values
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes import apply
@@ -121,6 +122,12 @@ def test_the_packed_form_keeps_a_value_and_its_type(value: object) -> None:
     assert encode(decode_logged(pack(write_set))) == encode(write_set)
 
 
+def test_the_packed_form_keeps_the_changes_of_a_backlog() -> None:
+    triggers = Enqueue("audit", Firing(b"events", "ada", ("reader",))), Dequeue("audit", 7)
+    write_set = WriteSet([NodeDeleted(1)], triggers=triggers)
+    assert decode_logged(pack(write_set)) == write_set
+
+
 def test_what_the_packed_form_cannot_say_is_not_packed() -> None:
     columns = WriteSet()
     columns.delete_nodes([1, 2])
@@ -133,7 +140,7 @@ def test_what_the_packed_form_cannot_say_is_not_packed() -> None:
 
 def test_the_packed_form_is_fixed_and_its_damage_is_found() -> None:
     data = pack(WriteSet([NewNode(1, ("A",), {"p": 2}), NodeDeleted(1)]))
-    assert data[:-4].hex() == "52509294010191a14181a17002920701"
+    assert data[:-4].hex() == "5250929294010191a14181a1700292070190"
     for place in range(len(data)):
         for damaged in (data[:place], data[:place] + bytes([data[place] ^ 4]) + data[place + 1 :]):
             with pytest.raises(CorruptionError):
