@@ -25,7 +25,6 @@ from typing import Any
 
 import ray
 from ray.exceptions import RayError
-from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.config import is_loopback
@@ -42,6 +41,7 @@ from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
+from rayft.actors.platform.placement import on_node
 
 __all__ = ["Supervisor"]
 
@@ -344,15 +344,13 @@ class Supervisor:
                 self._in_background(self._make_again, self._new_gateway, sibling, 0.0)
 
     def _placement(self, kind: str, server_id: int) -> dict[str, Any]:
-        node = self._nodes[server_id]
         return {
             "name": f"{kind}-{server_id}-{time.time_ns()}",
-            "num_cpus": 0,
             "max_restarts": 0,
             # Ray's own record of every call is worth nothing here, and costs a tenth of each.
             "enable_task_events": False,
             "max_pending_calls": PENDING_CALLS_MAX,
-            "scheduling_strategy": NodeAffinitySchedulingStrategy(node, soft=False),
+            **on_node(self._nodes[server_id]),
         }
 
     def _started(self, handle: Any, what: str, call: Any, *, opens: bool = False) -> dict[str, Any]:

@@ -232,14 +232,15 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
     deadline = time.monotonic() + START_SECONDS_MAX
     shown = 0
     while True:
-        begun, kept = bool(files.read()), files.is_kept()
+        begun = bool(files.read())
+        gone = begun and not files.is_kept()  # a look at the lock would turn away a new daemon
         lines = files.said().splitlines() if begun else []
         for line in lines[shown:] if show else ():
             print(line, flush=True)
         shown = len(lines)
         if any(line.startswith(there) for line in lines):
             return 0
-        if any(line.startswith(ENDED) for line in lines) or (begun and not kept):
+        if any(line.startswith(ENDED) for line in lines) or gone:
             return NOT_DONE_STATUS
         if time.monotonic() > deadline:
             print(

@@ -29,11 +29,11 @@ from typing import Any
 
 import ray
 from ray.exceptions import RayError
-from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.engine_factory import NewEngine
+from rayft.actors.platform.placement import on_node
 from rayft.graph.algorithms.catalogue import Job, run_here
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
@@ -85,12 +85,8 @@ class TaskRunner:
         node = ray.get_runtime_context().get_node_id()
         task: Any = ray.remote(_run)
         try:
-            result = task.options(
-                # Otherwise the task would wait for ever on a node whose CPUs are all reserved.
-                num_cpus=0,
-                max_retries=0,
-                scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False),
-            ).remote(ray.put(job), budget.left_bytes, progress_path)
+            pinned = task.options(max_retries=0, **on_node(node))
+            result = pinned.remote(ray.put(job), budget.left_bytes, progress_path)
             try:
                 while not ray.wait([result], timeout=POLL_SECONDS)[0]:
                     budget.check()

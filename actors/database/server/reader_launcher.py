@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Any
 
 import ray
-from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
 
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import log
@@ -26,6 +25,7 @@ from rayft.actors.database.rpc.channels import Channels, receive_frames
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.frames import Frame, FrameKind, encode_frame
 from rayft.actors.database.server.reader_actor import ReaderActor
+from rayft.actors.platform.placement import on_node
 
 __all__ = ["ReaderLauncher"]
 
@@ -84,12 +84,8 @@ class ReaderLauncher:
         try:
             node = ray.get_runtime_context().get_node_id()
             actor: Any = ray.remote(ReaderActor)
-            handle = actor.options(
-                num_cpus=0,
-                max_restarts=0,
-                enable_task_events=False,
-                scheduling_strategy=NodeAffinitySchedulingStrategy(node, soft=False),
-            ).remote()
+            options = {"max_restarts": 0, "enable_task_events": False, **on_node(node)}
+            handle = actor.options(**options).remote()
             channel = self._channels.endpoints, self._channels.secret, number
             call = handle.start.remote(
                 installed_version(), sys.path, slot, channel, *self._arguments

@@ -1,0 +1,20 @@
+"""Pins an actor or a task to one Ray node."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from ray.util.scheduling_strategies import NodeAffinitySchedulingStrategy
+
+__all__ = ["on_node"]
+
+
+def on_node(node: str) -> dict[str, Any]:
+    """Ray's options for running on a node, whatever its CPUs and the other nodes do."""
+    return {
+        "num_cpus": 0,
+        # One byte. Ray asks the creator's node to place an actor that needs a resource. For any
+        # other actor, Ray 2.57 asks a random node, which may be dead or not know this one yet.
+        "memory": 1,
+        "scheduling_strategy": NodeAffinitySchedulingStrategy(node, soft=False),
+    }
