@@ -347,12 +347,13 @@ def _supervise(
 
                 grow(plan, report, stopped)
             supervisor.report_notice(NOTICE_SECONDS_MAX)
-        else:
-            report("no server leads yet: a majority of the servers must be running")
-        address = f"{plan.bolt_address}:{plan.servers[0].bolt_port}"
-        web, scheme = ("http", "bolt") if plan.bolt.plain else ("https", "bolt+s")
-        report(f"page for browsers: {web}://{address}/")
-        report(f"ready: {scheme}://{address} (Ctrl-C stops)")
+        if not supervisor.all_refused():
+            if not leader:
+                report("no server leads yet: a majority of the servers must be running")
+            address = f"{plan.bolt_address}:{plan.servers[0].bolt_port}"
+            web, scheme = ("http", "bolt") if plan.bolt.plain else ("https", "bolt+s")
+            report(f"page for browsers: {web}://{address}/")
+            report(f"ready: {scheme}://{address} (Ctrl-C stops)")
         supervisor.run((leader, term))
         if not stopped.is_set() and not ground():
             return End.RAY_NODE_DIED

@@ -215,8 +215,15 @@ class Supervisor:
         deadline = time.monotonic() + seconds
         while True:
             known = self._leadership()
-            if known[0] or time.monotonic() > deadline or self.stopping.wait(0.05):
+            in_vain = time.monotonic() > deadline or self.all_refused()
+            if known[0] or in_vain or self.stopping.wait(0.05):
                 return known
+
+    def all_refused(self) -> bool:
+        """Whether all servers here have ended because they must not take part. ``run`` says why."""
+        with self._lock:
+            servers = list(self._servers.values())
+        return all(_verdict(child, 0) for child in servers)
 
     def wait_until_applied(self) -> None:
         """Wait until this command's servers can answer queries."""
@@ -403,10 +410,7 @@ class Supervisor:
 
     def _ended(self, child: _Child) -> None:
         """Handle a child that has died, or has ended because it must not go on."""
-        try:
-            verdict: Any = ray.get(child.watch, timeout=1)
-        except RayError:
-            verdict = None
+        verdict = _verdict(child, 1)
         if verdict is None:
             self._replace(child)
         else:
@@ -656,6 +660,15 @@ class Supervisor:
             if line not in self._said:
                 self._said.add(line)
                 self._report(line)
+
+
+def _verdict(child: _Child, seconds: float) -> dict[str, str] | None:
+    """Why a child has ended for good; None if it runs, or has died."""
+    try:
+        verdict: dict[str, str] | None = ray.get(child.watch, timeout=seconds)
+    except RayError:
+        return None
+    return verdict
 
 
 def _reason(error: RayError) -> str:

@@ -175,6 +175,7 @@ def test_an_earlier_release_is_upgraded_by_a_stop(place: Installation, tmp_path:
     newer = commands.start(3)
     newer.wait_for("runs a release before 0.3.0")
     assert commands.running.pop(3).wait() != 0
+    assert "ready: " not in newer.output
     commands.stop_all()
     commands.start_all()
     assert versions(commands) == dict.fromkeys(SERVERS, VERSION)

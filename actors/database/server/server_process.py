@@ -319,8 +319,8 @@ class ServerProcess:
         self._restart_wanted.wait()
 
     def status(self) -> dict[str, Any] | None:
-        """The server's status for the supervisor and the handle; ``None`` before its start."""
-        if not self._incarnation:
+        """The server's status for the supervisor and the handle; ``None`` unless it runs."""
+        if not self._incarnation or self._verdict is not None:
             return None
         return server_status(self._assembly, self._refused_by)
 
