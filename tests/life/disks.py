@@ -29,13 +29,17 @@ def places_of(server: Server, database: str, *, whole: bool = True) -> list[Plac
     return [checkpoint.table.get(name).place for name in own if name not in foreign]
 
 
-def flip(server: Server, place: Place, rng: Random, *, keeps_parity: bool = False) -> None:
-    """Flip one bit of a block, and cut off the parity of its file. The server must be down."""
+def flip(server: Server, place: Place, rng: Random, *, keeps_parity=False, base=None) -> None:
+    """Flip one bit of a block, and cut off the parity of its file. The server must be down.
+
+    ``base``: the checkpoint on its disk, if that is not the last one that the server took.
+    """
+    base = base or server.assembly.snapshots.blocks.base
     _, file, offset, size = place
     path = f"snapshots/{file_name(file)}"
     data = bytearray(server.disk.files[path])
     data[offset + rng.randrange(size)] ^= 1 << rng.randrange(8)
-    length = None if keeps_parity else server.assembly.snapshots.blocks.base.files[file].size
+    length = None if keeps_parity else base.files[file].size
     server.disk.overwrite(path, bytes(data[:length]))
 
 

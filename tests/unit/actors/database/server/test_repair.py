@@ -434,14 +434,14 @@ def test_any_block_may_be_damaged_under_any_work(size: int) -> None:
     cluster.pass_time(0.3)
     cluster.checkpoint(*cluster.all)
     disks = [server.disk.copy() for server in cluster.all]
-    tables = [server.assembly.snapshots.blocks.base.table for server in cluster.all]
+    bases = [server.assembly.snapshots.blocks.base for server in cluster.all]
     for name, *_ in places_of(cluster.all[0], "neo4j"):
         cluster.wire.clear()
-        for server, disk, table in zip(cluster.all, disks, tables, strict=True):
+        for server, disk, base in zip(cluster.all, disks, bases, strict=True):
             server.die()
             server.disk = disk.copy()
-            if server.id < 3 and (row := table.get(name)):
-                flip(server, row.place, Random(1))
+            if server.id < 3 and (row := base.table.get(name)):
+                flip(server, row.place, Random(1), base=base)
         for server in cluster.all:
             server.start()
         for query in WORK:
