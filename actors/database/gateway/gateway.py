@@ -17,6 +17,9 @@ from typing import Any
 
 from ray.exceptions import ActorUnavailableError
 
+from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
+
+# isort: split
 from rayft.actors.base import formats, limits
 from rayft.actors.base.addresses import parse_address, write_host_port
 from rayft.actors.base.clock import server_clock
@@ -49,7 +52,6 @@ from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.pulse import PulseReader
 from rayft.actors.database.rpc.ray_registry import Entry, uses_tls
 from rayft.actors.database.rpc.transport import LOOK_AGAIN_SECONDS
-from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 
 __all__ = ["Gateway"]

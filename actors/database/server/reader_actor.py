@@ -10,6 +10,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
+from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
+
+# isort: split
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import configure_logs, log
@@ -23,7 +26,6 @@ from rayft.actors.database.rpc.dial import dial
 from rayft.actors.database.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
 from rayft.actors.database.server.worker import Worker
 from rayft.actors.database.storage.disk import FileDisk
-from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 from rayft.actors.platform.process_memory import RealMemory
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.spare_memory import SPARE_MEMORY

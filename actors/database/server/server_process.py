@@ -19,6 +19,9 @@ from typing import Any
 
 import ray
 
+from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
+
+# isort: split
 from rayft.actors.base.addresses import Place
 from rayft.actors.base.errors import DirectoryRefused, DiskFailure, Outdated, Restart, ServerRemoved
 from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_text, skipped_text
@@ -51,7 +54,6 @@ from rayft.actors.database.server.timer import Timer
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
-from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 from rayft.actors.platform.process_memory import RealMemory
 from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
