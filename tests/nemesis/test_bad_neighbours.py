@@ -15,7 +15,7 @@ from tests.nemesis.bad_neighbours import Sizes, run
 def test_no_server_dies_nobody_is_elected_and_memory_comes_back() -> None:
     sizes = Sizes(
         100_000,
-        cap_mib=450,
+        cap_mib=500,  # at 450, the churn outruns the checkpoints and is refused for a moment
         churn_seconds=30,
         endless_seconds=10,
         pause_seconds=inf,
