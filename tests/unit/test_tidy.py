@@ -51,6 +51,7 @@ RAY_FILES = {
     "actors/tools/client/ray_datasets.py",
     "actors/cli/main.py",
     "actors/cli/deployment/cloud.py",
+    "actors/platform/placement.py",
     "actors/platform/ray_patches.py",
     "actors/platform/worker_forks.py",
     "actors/launch/ray_node.py",

@@ -152,6 +152,9 @@ class AppliedLater:
     def wait_for_leader(self, seconds: float) -> tuple[int, int]:
         return 1, 1
 
+    def all_refused(self) -> bool:
+        return False
+
     def wait_until_applied(self) -> None:
         self._report("applied")
 
