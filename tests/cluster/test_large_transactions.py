@@ -14,6 +14,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from pathlib import Path
 
 import neo4j
@@ -172,17 +173,26 @@ class Attempt:
         assert self.over, "the client was not answered"
 
 
-def log_bytes(cluster: Cluster, server: int) -> int:
-    directory = cluster.place.data / f"server_{server}" / "raft"
-    return sum(path.stat().st_size for path in directory.glob("*.wal"))
+def segment_sizes(cluster: Cluster, server: int) -> dict[str, int]:
+    sizes = {}
+    for path in (cluster.place.data / f"server_{server}" / "raft").glob("*.wal"):
+        with suppress(FileNotFoundError):
+            sizes[path.name] = path.stat().st_size
+    return sizes
 
 
 def follower_has(size: int) -> Callable[[Cluster, int], None]:
     """Waits until a follower has ``size`` bytes of the transaction in its log."""
 
     def wait(cluster: Cluster, follower: int) -> None:
-        before = log_bytes(cluster, follower)
-        eventually(lambda: log_bytes(cluster, follower) >= before + size, "entries arrive")
+        seen = segment_sizes(cluster, follower)
+        wanted = sum(seen.values()) + size
+
+        def has_arrived() -> bool:
+            seen.update(segment_sizes(cluster, follower))  # a checkpoint may delete older segments
+            return sum(seen.values()) >= wanted
+
+        eventually(has_arrived, "entries arrive")
 
     return wait
 
