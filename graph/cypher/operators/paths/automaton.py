@@ -1,13 +1,14 @@
 """Shortest walks that an automaton accepts (``planner/matching/automaton.py``).
 
 The search is breadth first over pairs of a node and a state. It reaches each pair once, so its time
-is linear in the graph, where the number of trails is exponential.
+is linear in the graph, where the number of trails is exponential. A second search goes backwards
+from the targets while it has the smaller frontier. So a target in a small component costs little.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import numpy as np
 
@@ -36,13 +37,21 @@ class Automaton:
             groups.setdefault(sources.item(row) if shared else row, []).append(row)
         found = {}
         for group in groups.values():
-            search = _Search(self, execution, chunk, group[0])
-            search.run(sources.item(group[0]), targets[group])
+            source, goals = sources[group[:1]], targets[group]
+            search = _Search(self, execution, chunk, group[0], source, backwards=False)
+            back = _Search(self, execution, chunk, group[0], np.unique(goals), backwards=True)
+            while search.width and not search.has_accepted(goals):
+                if back.has_accepted(source) or search.width <= back.width:
+                    search.grow()
+                elif back.width:
+                    back.grow()
+                else:
+                    break
             for row in group:
                 execution.budget.check()
                 if (walk := search.walk_to(targets.item(row))) is not None:
                     found[row] = walk
-            execution.budget.release(search.held_bytes)
+            execution.budget.release(search.held_bytes + back.held_bytes)
         return found
 
 
@@ -58,29 +67,44 @@ class _Reached:
 
 
 class _Search:
-    def __init__(self, automaton: Automaton, execution: Execution, chunk: Chunk, row: int) -> None:
+    """The pairs that can be reached from ``origins``, a level at a time. ``width``: of the last."""
+
+    def __init__(
+        self,
+        automaton: Automaton,
+        execution: Execution,
+        chunk: Chunk,
+        row: int,
+        origins: IntArray,
+        *,
+        backwards: bool,
+    ) -> None:
         self._budget = execution.budget
         self._walkers = [
-            (transition, Walker(execution, steps, chunk, row, backwards=False))
-            for transition, steps in automaton.transitions
+            (_turned(each) if backwards else each, Walker(execution, steps, chunk, row, backwards))
+            for each, steps in automaton.transitions
         ]
-        self._last = max(transition.target for transition, _ in self._walkers)
-        shape = self._last + 1, int(execution.context.root.next_node_id)
+        highest = max(transition.target for transition, _ in automaton.transitions)
+        first, self._last = (highest, 0) if backwards else (0, highest)
+        shape = highest + 1, int(execution.context.root.next_node_id)
         self.held_bytes = shape[0] * shape[1]
         self._budget.charge(self.held_bytes)
         self._seen = np.zeros(shape, dtype=np.bool_)
         self._accepted: list[_Reached] = []
+        self._enter([_Reached(first, origins, None, arange(len(origins)), None)])
 
-    def run(self, source: int, targets: IntArray) -> None:
-        """Search until all targets are accepted, or nothing new is reached."""
-        level = [_Reached(0, np.array([source]), None, arange(1), None)]
-        while level:
-            for reached in level:  # the list grows meanwhile
-                level += self._following(reached, walking=False)
-            self._accepted += [reached for reached in level if reached.state == self._last]
-            if self._seen[self._last, targets].all():
-                return
-            level = [new for reached in level for new in self._following(reached, walking=True)]
+    def has_accepted(self, nodes: IntArray) -> bool:
+        return bool(self._seen[self._last, nodes].all())
+
+    def grow(self) -> None:
+        """Walk one relationship further."""
+        self._enter([new for each in self._level for new in self._following(each, walking=True)])
+
+    def _enter(self, level: list[_Reached]) -> None:
+        for reached in level:  # the list grows meanwhile
+            level += self._following(reached, walking=False)
+        self._accepted += [reached for reached in level if reached.state == self._last]
+        self._level, self.width = level, sum(len(reached.nodes) for reached in level)
 
     def _following(self, reached: _Reached, *, walking: bool) -> Iterator[_Reached]:
         """What is new after the transitions with a relationship, or after those without."""
@@ -112,6 +136,10 @@ class _Search:
                 reached, place = reached.before, reached.places.item(place)
             return walk
         return None
+
+
+def _turned(transition: Transition) -> Transition:
+    return replace(transition, source=transition.target, target=transition.source)
 
 
 def _stay(walker: Walker, nodes: IntArray) -> Found:

@@ -160,6 +160,19 @@ def test_a_selector_does_not_try_all_trails(pattern: str, target: int, lengths: 
         assert grid.column(text, b=target) == lengths
 
 
+@pytest.mark.parametrize(("a", "b"), [(0, 4_001), (4_001, 0)])
+def test_a_selector_gives_up_when_the_smaller_component_is_exhausted(a: int, b: int) -> None:
+    tree = [(node, (node - 1) // 5) for node in range(1, 4_000)]
+    graph = _linked(4_002, [*tree, (4_000, 4_001)])
+    text = (
+        "MATCH (a:N {id: $a}), (b:N {id: $b}) "
+        "MATCH p = SHORTEST 1 (a)(()-[:K]-()-[:K]-())+(b) RETURN length(p)"
+    )
+    _planned(graph, text)
+    with _at_most("expand", calls=50, entries=2_000):
+        assert graph.column(text, a=a, b=b) == []
+
+
 # writes
 
 _ROWS = "MATCH (o:N {id: 0}) UNWIND range(1, $rows) AS i "
