@@ -96,6 +96,8 @@ WRITE_BATCH_MAX = 512
 # Processor time after which a write is taken off the head, and runs beside the others
 # (``state_machine/commit/long_writes.py``). So much is lost, once for each plan.
 TRIAL_SECONDS = 0.015
+# The count begins after so long by the clock: asking for processor time is a system call.
+TRIAL_UNCOUNTED_SECONDS = 0.001
 # The same for a run that many writes share, and by the clock for a write that mostly waits.
 SHARED_TRIAL_SECONDS = 0.1
 TRIAL_ELAPSED_SECONDS_MAX = 0.25

@@ -147,6 +147,8 @@ class Trial:
             return False
         if now - self._since > limits.TRIAL_ELAPSED_SECONDS_MAX:
             return True
+        if now - self._since < limits.TRIAL_UNCOUNTED_SECONDS:
+            return False
         if threading.get_ident() != self._thread:  # the watchdog asks for a user's function
             return False
         cpu = self._runtime.thread_time()
