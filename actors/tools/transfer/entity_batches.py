@@ -1,9 +1,13 @@
-"""Batches of some thousand nodes or relationships from files, stored by columns."""
+"""Batches of some thousand nodes or relationships from files.
+
+A batch stores its properties by columns. Where rows have few of many keys, columns would be nearly
+empty, so such a batch keeps a map for each row.
+"""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from decimal import Decimal
 from enum import Enum, auto
@@ -31,6 +35,7 @@ __all__ = [
 
 KEY_SEPARATOR: Final = "\x1f"  # between the parts of an id that has several columns
 _ROWS: Final = 10_000
+_CELLS_A_VALUE_MAX: Final = 16  # in the columns of a batch
 
 
 class Matching(Enum):
@@ -66,7 +71,7 @@ class Keys:
 
 @dataclass(frozen=True, slots=True)
 class Batch:
-    """Rows of one imported file, stored by columns: all nodes, or all relationships."""
+    """Rows of one imported file: all nodes, or all relationships."""
 
     file: str
     lines: IntArray
@@ -89,13 +94,15 @@ class Batch:
     # properties. The node gets these where they refer to nothing.
     own_end: int | None = None
     key_values: dict[str, Vector] = field(default_factory=dict)
+    # The properties of each row, in place of columns. Only for ``Matching.NEVER``.
+    maps: Sequence[Mapping[str, Any]] = ()
 
     def __len__(self) -> int:
         return len(self.lines)
 
     def take(self, rows: npt.NDArray[Any]) -> Batch:
         """Return a batch of the given rows, which are indices or a mask."""
-        numbers = np.arange(len(self))[rows].tolist() if self.keys else []
+        numbers = np.arange(len(self))[rows].tolist() if self.keys or self.maps else []
         return replace(
             self,
             lines=self.lines[rows],
@@ -105,6 +112,7 @@ class Batch:
             keys=[key.take(numbers) for key in self.keys],
             ends=[ids[rows] for ids in self.ends],
             skipped=(),
+            maps=[self.maps[row] for row in numbers] if self.maps else (),
         )
 
     def without(self, rows: Collection[int]) -> Batch:
@@ -117,8 +125,17 @@ class Batch:
         """The file and line that a row of the batch comes from."""
         return Origin(self.file, self.lines.item(row))
 
+    def rows(self) -> Iterator[Mapping[str, Any]]:
+        """The properties of each row, without nulls."""
+        columns = {name: vector.to_list() for name, vector in self.properties.items()}
+        for row in range(len(self)):
+            cells = self.maps[row] if self.maps else {name: c[row] for name, c in columns.items()}
+            yield {name: value for name, value in cells.items() if value is not None}
+
     def write_set(self) -> WriteSet:
         """The write set that creates the rows, with new nodes numbered from 0."""
+        if self.maps:
+            return self._by_rows()
         filled = {name: v for name, v in self.properties.items() if not v.null_mask().all()}
         order = np.argsort(self.kinds, kind="stable")
         bounds = np.searchsorted(self.kinds[order], np.arange(len(self.names) + 1)).tolist()
@@ -138,6 +155,16 @@ class Batch:
             else:
                 operations.append(CreateNodes(rows, tuple(names), columns))
         return WriteSet([*operations], allows_nested=True)  # which the server decides
+
+    def _by_rows(self) -> WriteSet:
+        changes = WriteSet(allows_nested=True)
+        for row, (kind, values) in enumerate(zip(self.kinds.tolist(), self.rows(), strict=True)):
+            if self.ends:
+                source, target = (ids.item(row) for ids in self.ends)
+                changes.create_relationship(row, self.names[kind][0], source, target, values)
+            else:
+                changes.create_node(row, tuple(self.names[kind]), values)
+        return changes
 
 
 class Source(Protocol):
@@ -165,15 +192,19 @@ def batches_of(rows: Iterable[NodeRow | RelationshipRow | Skipped]) -> Iterator[
         found = [row for row in some if not isinstance(row, Skipped)]
         numbers: dict[tuple[str, ...], int] = {}
         kinds = [numbers.setdefault(_names(row), len(numbers)) for row in found]
-        names = dict.fromkeys(name for row in found for name in row.properties)
+        maps = [row.properties for row in found]
+        names = dict.fromkeys(name for values in maps for name in values)
+        is_sparse = len(names) * len(maps) > _CELLS_A_VALUE_MAX * (sum(map(len, maps)) + len(maps))
+        columns = () if is_sparse else names
         yield Batch(
             some[0].origin.file,
             np.array([row.origin.line for row in found], np.int64),
             list(numbers),
             np.array(kinds, np.int64),
-            {name: Vector.from_values([r.properties.get(name) for r in found]) for name in names},
+            {name: Vector.from_values([values.get(name) for values in maps]) for name in columns},
             _keys(found) if found else (),
             skipped=skipped,
+            maps=maps if is_sparse else (),
         )
 
 

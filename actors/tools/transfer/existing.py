@@ -9,7 +9,7 @@ come as one row of lists, because the driver is slow with many rows.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import repeat
@@ -42,6 +42,8 @@ _IDS_A_QUERY: Final = 50_000
 _KEYS_A_QUERY: Final = 20_000
 _FIRST_NODES: Final = 5
 
+_LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
+_TYPES: Final = "CALL db.relationshipTypes() YIELD relationshipType AS t RETURN collect(t)"
 _BETWEEN: Final = """
 UNWIND $ids AS i MATCH (a)-[r:{type}]->(b) WHERE id({end}) = i AND id(r) <= $last {condition}
 RETURN collect(id(r)), collect(id(a)), collect(id(b)), {properties}
@@ -62,6 +64,7 @@ class Existing:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
+        self._names: dict[bool, set[str]] = {}  # of relationships or not: what the graph had
         self._remembered: dict[Identity, dict[str, int]] = {}
         self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
         self._taken: set[int] = set()  # relationships that a row without a key has found
@@ -90,9 +93,8 @@ class Existing:
     def matches(self, batch: Batch) -> Matches:
         found = Matches(np.full(len(batch), NOWHERE, np.int64))
         for kind, names in enumerate(batch.names):
-            patterns = [f"()-[x:{quoted_name(n)}]->()" if batch.ends else _node(n) for n in names]
             # Also for rows that look for nothing: what they create is not there before this run.
-            lasts = [self._last_id(pattern) for pattern in patterns]
+            lasts = [self._last_id(name, is_type=bool(batch.ends)) for name in names]
             if batch.matching is Matching.NEVER or not names or lasts[0] == NOWHERE:
                 continue
             rows = np.flatnonzero(batch.kinds == kind)
@@ -109,8 +111,14 @@ class Existing:
                 found.ids[rows] = np.where(ids > lasts[0], NOWHERE, ids)
         return found
 
-    def _last_id(self, pattern: str) -> int:
+    def _last_id(self, name: str, *, is_type: bool) -> int:
         """The highest id of a label or type that the graph had at the first such look-up."""
+        if is_type not in self._names:
+            query = _TYPES if is_type else _LABELS
+            self._names[is_type] = set(self._database.run(query, {})[0][0])
+        if name not in self._names[is_type]:
+            return NOWHERE
+        pattern = f"()-[x:{quoted_name(name)}]->()" if is_type else _node(name)
         if pattern not in self._last_ids:
             ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
             self._last_ids[pattern] = NOWHERE if last is None else last
@@ -144,7 +152,7 @@ class Existing:
                 some = ids[start : start + _IDS_A_QUERY]
                 for node, properties in self._database.run(query, {"ids": some}):
                     nodes.setdefault(hash(_fingerprint(properties)), []).append(node)
-        likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in _rows(batch))
+        likes = (self._keyless[label].get(hash(_fingerprint(row))) for row in batch.rows())
         return [ids.pop() if ids else NOWHERE for ids in likes]
 
     def _relationships(
@@ -167,7 +175,7 @@ class Existing:
                 known[*ends, _fingerprint(properties, match_by)].append(relationship)
                 at_node[ends[own]].append(relationship)
         starts, ends = (ids.tolist() for ids in batch.ends)
-        for row, *pair, properties in zip(rows.tolist(), starts, ends, _rows(batch), strict=True):
+        for row, *pair, properties in zip(rows.tolist(), starts, ends, batch.rows(), strict=True):
             likes = known.get((*pair, _fingerprint(properties, match_by)))
             if batch.matching is Matching.REMOVE:
                 found.stale[row] = at_node.pop(pair[own], [])
@@ -187,7 +195,7 @@ def has_first_nodes(database: Database, source: Source) -> bool:
         return False
     batch = batch.take(np.arange(min(len(batch), _FIRST_NODES)))
     found = []
-    for kind, row in zip(batch.kinds.tolist(), _rows(batch), strict=True):
+    for kind, row in zip(batch.kinds.tolist(), batch.rows(), strict=True):
         plain = {name: value for name, value in row.items() if type(value) in (int, str)}
         if plain:
             labels = "".join(f":{quoted_name(label)}" for label in batch.names[kind])
@@ -227,12 +235,6 @@ def _values(text: str, kind: str) -> list[Any]:
         with suppress(ValueError):
             values.append(bytes.fromhex(text))
     return values
-
-
-def _rows(batch: Batch) -> Iterator[dict[str, Any]]:
-    columns = {name: vector.to_list() for name, vector in batch.properties.items()}
-    for row in range(len(batch)):
-        yield {name: cells[row] for name, cells in columns.items() if cells[row] is not None}
 
 
 def _fingerprint(properties: Mapping[str, Any], names: Sequence[str] | None = None) -> Hashable:

@@ -202,8 +202,8 @@ class Importer:
         self.report.skip(row)
         if self.report.skipped_count > self._skipped_max:
             raise ImportStopped(
-                f"{row}. That is the {self.report.skipped_count}. row that cannot be imported, and "
-                "--bad-tolerance allows fewer"
+                f"{str(row).rstrip('.')}. More rows cannot be imported than --bad-tolerance allows "
+                f"({self._skipped_max:,})"
             )
 
     def _phase(self, phase: int, batches: Iterator[Batch], table: IdTable) -> None:

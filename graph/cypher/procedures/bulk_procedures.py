@@ -1,9 +1,9 @@
 """``rayft.import.create``: many nodes and relationships at once, for ``memgraph_ha import``.
 
 They come as the bytes of a write set (``write_set_codec.py``), so columns stay columns from the
-files to the graph. What is new there has no ids yet: nodes are numbered from 0 on, and get ids here
-in that order. ``rayft.import.merge`` also changes what exists, and gives the first id of its new
-relationships if it has any.
+files to the graph, and single rows stay rows. What is new there has no ids yet: nodes are numbered
+from 0 on, and get ids here in that order. ``rayft.import.merge`` also changes what exists, and
+gives the first id of its new relationships if it has any.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ import numpy as np
 
 from rayft.graph.cypher.procedures.procedures import Call, Procedure, Procedures
 from rayft.graph.errors import CorruptionError, CypherArgumentError
+from rayft.graph.storage.entity_changes import NewNode, NewRelationship
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
@@ -32,12 +33,12 @@ __all__ = ["BULK_PROCEDURES", "CREATE_ROWS", "MERGE_ROWS"]
 CREATE_ROWS: Final = "rayft.import.create"
 MERGE_ROWS: Final = "rayft.import.merge"
 
-_CREATIONS: Final = (CreateNodes, CreateRelationships)
+_CREATIONS: Final = (CreateNodes, CreateRelationships, NewNode, NewRelationship)
 _UPDATES: Final = (SetNodeProperty, AddLabel, SetRelationshipProperty, DeleteRelationships)
 
 
 def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    given = _decoded(CREATE_ROWS, arguments[0], _CREATIONS)
+    given = _decoded(CREATE_ROWS, arguments[0], ())
     # Made anew, because its methods check names and values.
     step = WriteSet(allows_nested=call.budget.nested_properties)
     first = _add_nodes(call, given, step)
@@ -46,11 +47,11 @@ def _create(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 
 def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
-    given = _decoded(MERGE_ROWS, arguments[0], _CREATIONS + _UPDATES)
+    given = _decoded(MERGE_ROWS, arguments[0], _UPDATES)
     step = WriteSet(allows_nested=call.budget.nested_properties)
     first = _add_nodes(call, given, step)
     first_relationship = _add_relationships(call, given, step)
-    for op in given:
+    for op in _updates(given):
         if isinstance(op, SetNodeProperty):
             _check_alive(call, op.ids)
             step.set_node_property(op.ids, op.key, op.values)
@@ -69,31 +70,46 @@ def _merge(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
 
 def _add_nodes(call: Call, given: WriteSet, step: WriteSet) -> int:
     """Add the new nodes to ``step``, and return the id of the first."""
-    nodes = [op for op in given if isinstance(op, CreateNodes)]
-    count = sum(len(op.ids) for op in nodes)
-    numbers = np.concatenate([op.ids for op in nodes]) if nodes else np.arange(0)
+    nodes = [op for op in given.steps if isinstance(op, CreateNodes)]
+    singles = [one for one in given.steps if isinstance(one, NewNode)]
+    numbers = np.concatenate([_array([one.id for one in singles]), *(op.ids for op in nodes)])
+    count = len(numbers)
     if not np.array_equal(np.sort(numbers), np.arange(count)):
         raise CypherArgumentError(f"The nodes must have the numbers 0 to {count - 1}, each once.")
     first: int = call.changes.allocator.nodes(count)
     for op in nodes:
         step.create_nodes(op.ids + first, op.labels, op.properties)
+    for one in singles:
+        step.create_node(one.id + first, one.labels, one.properties)
     return first
 
 
 def _add_relationships(call: Call, given: WriteSet, step: WriteSet) -> int | None:
     """Add the new relationships to ``step``, and return the first of their consecutive ids."""
-    relationships = [op for op in given if isinstance(op, CreateRelationships)]
-    if not relationships:
+    relationships = [op for op in given.steps if isinstance(op, CreateRelationships)]
+    singles = [one for one in given.steps if isinstance(one, NewRelationship)]
+    if not relationships and not singles:
         return None
-    first: int = call.changes.allocator.relationships(sum(len(op.ids) for op in relationships))
-    start = first
+    ends = [ids for op in relationships for ids in (op.sources, op.targets)]
+    ends.append(_array([node for one in singles for node in (one.source, one.target)]))
+    _check_alive(call, np.concatenate(ends))
+    count = len(singles) + sum(len(op.ids) for op in relationships)
+    start = first = int(call.changes.allocator.relationships(count))
     for op in relationships:
-        _check_alive(call, op.sources)
-        _check_alive(call, op.targets)
         ids = np.arange(start, start + len(op.ids), dtype=np.int64)
         step.create_relationships(ids, op.type, op.sources, op.targets, op.properties)
         start += len(ids)
+    for id, one in enumerate(singles, start):
+        step.create_relationship(id, one.type, one.source, one.target, one.properties)
     return first
+
+
+def _updates(given: WriteSet) -> WriteSet:
+    return WriteSet([step for step in given.steps if not isinstance(step, _CREATIONS)])
+
+
+def _array(numbers: list[int]) -> IntArray:
+    return np.array(numbers, dtype=np.int64)
 
 
 def _applied(call: Call, step: WriteSet, first: int) -> Chunk:
@@ -102,15 +118,16 @@ def _applied(call: Call, step: WriteSet, first: int) -> Chunk:
     return Chunk({"first": Vector.of(Kind.INT, [first])}, 1)
 
 
-def _decoded(procedure: str, data: Any, allowed: tuple[type, ...]) -> WriteSet:
+def _decoded(procedure: str, data: Any, updates: tuple[type, ...]) -> WriteSet:
     if not isinstance(data, bytes):
         raise CypherArgumentError(f"{procedure} takes a byte array.")
     try:
         given = decode(data)
     except CorruptionError as error:
         raise CypherArgumentError(f"{procedure} cannot read these rows: {error}") from None
-    if given.capture or given.log_settings or not all(isinstance(op, allowed) for op in given):
-        does = "creates" if allowed == _CREATIONS else "creates and updates"
+    fits = all(isinstance(op, updates) for op in _updates(given))
+    if given.capture or given.log_settings or not fits:
+        does = "creates and updates" if updates else "creates"
         raise CypherArgumentError(f"{procedure} {does} nodes and relationships, and no more.")
     return given
 
