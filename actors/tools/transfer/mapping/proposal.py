@@ -7,6 +7,7 @@ proposal has a question instead of a guess, and each answer to it is a flag.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
@@ -126,11 +127,8 @@ def _subjects(tables: Sequence[Table]) -> list[names.Words]:
     Tables such as ``orders_2023`` and ``orders_2024`` share one if they have the same columns.
     """
     pairs = list(zip(tables, names.subjects([table.name for table in tables]), strict=True))
-    found = []
-    for table, subject in pairs:
-        is_alike = all({*t.header} == {*table.header} for t, other in pairs if other == subject)
-        found.append(subject if is_alike else names.words(table.name) or subject)
-    return found
+    headers = Counter(subject for subject, _ in {(s, frozenset(t.header)) for t, s in pairs})
+    return [s if headers[s] == 1 else names.words(table.name) or s for table, s in pairs]
 
 
 class _Proposer:
@@ -498,6 +496,15 @@ class _Proposer:
                 if name.lower() in ("type", "relation") and kinds and profile.is_filled(name):
                     draft.type_column = name
 
+    @cached_property
+    def _keys_of_spaces(self) -> dict[str | None, set[tuple[str, ...]]]:
+        """For each id space, the label and the key of each of its tables of nodes."""
+        found: dict[str | None, set[tuple[str, ...]]] = {}
+        for draft in (draft for draft in self._drafts if draft.kind == NODES):
+            key = (draft.profile.columns[name].name for name in draft.key)
+            found.setdefault(draft.space, set()).add((*draft.labels[:1], *key))
+        return found
+
     def _end(self, draft: Draft, columns: tuple[str, ...], flag: str) -> Reference | None:
         """The reference to one end of a table's relationships; ``None`` if the
         user must be asked.
@@ -505,12 +512,11 @@ class _Proposer:
         profile, create = draft.profile, self._options.create_nodes
         column = profile.columns[columns[0]]
         space = next(filter(None, (profile.columns[name].space for name in columns)), "")
-        members = [d for d in self._drafts if d.kind == NODES and d.space == space]
-        keys = {(*d.labels[:1], *(d.profile.columns[n].name for n in d.key)) for d in members}
+        keys = self._keys_of_spaces.get(space, set())
         shared = Reference(columns, space=space)
-        if len(keys) == 1 and all(key := keys.pop()) and len(key) == len(columns) + 1:
+        if len(keys) == 1 and all(key := min(keys)) and len(key) == len(columns) + 1:
             shared = replace(shared, label=key[0], key=key[1:], create=create)
-        has_members = bool(members) or (self._has_graph_files and not space)
+        has_members = bool(keys) or (self._has_graph_files and not space)
         if (column.role and has_members) or len(columns) > 1:
             return shared
         named = [target for target in self._targets if space and target.label == space]

@@ -11,6 +11,7 @@ from graph_stand_in import Crash, Graph, sources_in
 
 from rayft.actors.tools.transfer.existing import has_first_nodes
 from rayft.actors.tools.transfer.importer import Importer
+from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
 from tests.growth.steps import cost_of
 
 VALUES = [7, "text", 2.5, [1, 2], True]
@@ -68,6 +69,7 @@ def test_a_row_that_breaks_a_constraint_is_left_out(tmp_path) -> None:
     assert [row.origin.line for row in report.skipped] == [101, 100, 102]
 
 
+@pytest.mark.extended
 def test_twice_the_rows_with_twice_the_names_cost_twice_as_much(tmp_path, monkeypatch) -> None:
     monkeypatch.setattr("rayft.actors.tools.transfer.importer._ahead", iter)  # in this thread
 
@@ -80,3 +82,17 @@ def test_twice_the_rows_with_twice_the_names_cost_twice_as_much(tmp_path, monkey
     (lines, statements), (more_lines, more_statements) = cost(200), cost(400)
     assert more_lines < 2.3 * lines
     assert more_statements == statements
+
+
+@pytest.mark.extended
+def test_the_mapping_of_an_export_takes_as_long_for_each_of_many_files(tmp_path) -> None:
+    def cost(names):
+        writer = CsvWriter(folder := tmp_path / str(names))
+        for row in range(names):
+            writer.node(row, [f"N{row}"], {})
+            writer.relationship(row, 0, f"N{row}", {})
+        writer.finish()
+        lines = cost_of(lambda: sources_in([folder])).lines
+        return sum(count for place, count in lines.items() if "proposal.py" in str(place))
+
+    assert 0 < cost(80) < 2.1 * cost(40)
