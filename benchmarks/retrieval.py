@@ -37,6 +37,7 @@ from local_cluster import ClusterError, LocalCluster, server_pid
 DIMENSIONS, CENTRES, SPREAD = 384, 1_000, 0.8
 WORDS, WORDS_EACH = 50_000, 8
 BATCH, QUERIES, NEAREST, MORE = 500, 200, 10, 5_000
+SETTLE_SECONDS = 15.0  # in which a server gives back the memory of its writes
 BUILD_SECONDS = 3_600.0
 
 VECTOR, TEXT = "vector", "full-text"
@@ -131,11 +132,11 @@ def listener(address: str) -> int | None:
 
 
 def resident_mb(process: int | None) -> float:
-    """Memory of a process; 0 if it is not known."""
+    """Memory of a process without its mapped files; 0 if it is not known."""
     if process is None:
         return 0.0
-    pages = int(Path(f"/proc/{process}/statm").read_text().split()[1])
-    return pages * os.sysconf("SC_PAGE_SIZE") / 1e6
+    _, resident, of_files, *_ = map(int, Path(f"/proc/{process}/statm").read_text().split())
+    return (resident - of_files) * os.sysconf("SC_PAGE_SIZE") / 1e6
 
 
 async def built(addresses: Sequence[str], name: str) -> float:
@@ -181,6 +182,7 @@ async def figures(
         size = len(data.texts) - MORE
         plain = await write(connection, data, 0, size)
         found["writing without indexes, nodes a second"] = f"{plain:,.0f}"
+        await asyncio.sleep(SETTLE_SECONDS)
         for what in kinds:
             statement, name = SEARCHED[what]
             before, begin = resident_mb(process), time.perf_counter()
