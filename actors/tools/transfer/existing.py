@@ -12,10 +12,11 @@ from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from itertools import repeat
+from itertools import chain, repeat
 from typing import Any, Final
 
 import numpy as np
+from neo4j.exceptions import Neo4jError
 
 from rayft.actors.tools.transfer.cluster import Database
 from rayft.actors.tools.transfer.entity_batches import (
@@ -41,6 +42,7 @@ SEVERAL: Final = -2  # instead of an id: more than one node has the key
 _IDS_A_QUERY: Final = 50_000
 _KEYS_A_QUERY: Final = 20_000
 _FIRST_NODES: Final = 5
+_ASKED_NAMES_MAX: Final = 16  # of a batch, with a query each
 
 _LABELS: Final = "CALL db.labels() YIELD label RETURN collect(label)"
 _TYPES: Final = "CALL db.relationshipTypes() YIELD relationshipType AS t RETURN collect(t)"
@@ -64,7 +66,6 @@ class Existing:
     def __init__(self, database: Database) -> None:
         self._database = database
         self._last_ids: dict[str, int] = {}
-        self._names: dict[bool, set[str]] = {}  # of relationships or not: what the graph had
         self._remembered: dict[Identity, dict[str, int]] = {}
         self._keyless: dict[str, dict[int, list[int]]] = {}  # by label and hash of properties
         self._taken: set[int] = set()  # relationships that a row without a key has found
@@ -92,9 +93,11 @@ class Existing:
 
     def matches(self, batch: Batch) -> Matches:
         found = Matches(np.full(len(batch), NOWHERE, np.int64))
+        if len(batch.names) > _ASKED_NAMES_MAX:
+            self._note_new_names(batch)
         for kind, names in enumerate(batch.names):
             # Also for rows that look for nothing: what they create is not there before this run.
-            lasts = [self._last_id(name, is_type=bool(batch.ends)) for name in names]
+            lasts = [self._last_id(_pattern(batch, name)) for name in names]
             if batch.matching is Matching.NEVER or not names or lasts[0] == NOWHERE:
                 continue
             rows = np.flatnonzero(batch.kinds == kind)
@@ -111,14 +114,15 @@ class Existing:
                 found.ids[rows] = np.where(ids > lasts[0], NOWHERE, ids)
         return found
 
-    def _last_id(self, name: str, *, is_type: bool) -> int:
+    def _note_new_names(self, batch: Batch) -> None:
+        """Find with one query which labels or types of a batch the graph lacks."""
+        with suppress(Neo4jError):  # a user who may not call the procedure asks for each name
+            ((there,),) = self._database.run(_TYPES if batch.ends else _LABELS, {})
+            for name in set(chain(*batch.names)).difference(there):
+                self._last_ids.setdefault(_pattern(batch, name), NOWHERE)
+
+    def _last_id(self, pattern: str) -> int:
         """The highest id of a label or type that the graph had at the first such look-up."""
-        if is_type not in self._names:
-            query = _TYPES if is_type else _LABELS
-            self._names[is_type] = set(self._database.run(query, {})[0][0])
-        if name not in self._names[is_type]:
-            return NOWHERE
-        pattern = f"()-[x:{quoted_name(name)}]->()" if is_type else _node(name)
         if pattern not in self._last_ids:
             ((last,),) = self._database.run(f"MATCH {pattern} RETURN max(id(x))", {})
             self._last_ids[pattern] = NOWHERE if last is None else last
@@ -210,6 +214,10 @@ def has_first_nodes(database: Database, source: Source) -> bool:
 
 def _node(label: str) -> str:
     return f"(x:{quoted_name(label)})"
+
+
+def _pattern(batch: Batch, name: str) -> str:
+    return f"()-[x:{quoted_name(name)}]->()" if batch.ends else _node(name)
 
 
 def _scattered_end(batch: Batch) -> int:

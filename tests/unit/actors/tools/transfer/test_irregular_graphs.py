@@ -12,6 +12,8 @@ from graph_stand_in import Crash, Graph, sources_in
 from rayft.actors.tools.transfer.existing import has_first_nodes
 from rayft.actors.tools.transfer.importer import Importer
 from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
+from rayft.graph.engine import QueryLimits
+from rayft.graph.errors import GraphError
 from tests.growth.steps import cost_of
 
 VALUES = [7, "text", 2.5, [1, 2], True]
@@ -67,6 +69,22 @@ def test_a_row_that_breaks_a_constraint_is_left_out(tmp_path) -> None:
     report = imported(graph, ring(tmp_path / "ring.jsonl", 100, 300))
     assert (report.nodes, report.relationships) == (99, 98)
     assert [row.origin.line for row in report.skipped] == [101, 100, 102]
+
+
+@pytest.mark.parametrize("denied", [(), ("db.labels", "db.relationshipTypes")])
+def test_rows_of_many_types_find_what_the_graph_has(tmp_path, denied) -> None:
+    def authorize(right, name):
+        if name in denied:
+            raise GraphError("denied", code="Neo.ClientError.Security.Forbidden")
+
+    graph, nodes, links = Graph(), tmp_path / "nodes.csv", tmp_path / "links.csv"
+    graph.limits = QueryLimits(authorize=authorize)
+    nodes.write_text("id:ID,:LABEL\na,Thing\n")
+    for types in (20, 50):
+        links.write_text(":START_ID,:END_ID,:TYPE\n" + "".join(f"a,a,T{n}\n" for n in range(types)))
+        importer = Importer(graph, f"{types} types", "files", skipped_max=0)
+        report = importer.run(sources_in([nodes, links]))
+    assert (report.relationships, report.existing) == (30, 21)
 
 
 @pytest.mark.extended
