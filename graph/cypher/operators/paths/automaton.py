@@ -16,6 +16,7 @@ from rayft.graph.cypher.operators.base import Execution, arange, entity_ids
 from rayft.graph.cypher.operators.expand import Found
 from rayft.graph.cypher.operators.paths.steps import Steps, Walker
 from rayft.graph.cypher.plan import Transition
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import Chunk, IntArray, Kind
 
 __all__ = ["Automaton"]
@@ -39,7 +40,7 @@ class Automaton:
         for group in groups.values():
             source, goals = sources[group[:1]], targets[group]
             search = _Search(self, execution, chunk, group[0], source, backwards=False)
-            back = _Search(self, execution, chunk, group[0], np.unique(goals), backwards=True)
+            back = _Search(self, execution, chunk, group[0], distinct(goals), backwards=True)
             while search.width and not search.has_accepted(goals):
                 if back.has_accepted(source) or search.width <= back.width:
                     search.grow()
