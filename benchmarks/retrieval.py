@@ -33,11 +33,11 @@ from bolt_client import BoltError, Connection, Statement, run_event_loop
 from bolt_peers import running
 from load import machine_facts, measure
 from local_cluster import ClusterError, LocalCluster, server_pid
+from mapped_files import SETTLE_SECONDS, anonymous_bytes
 
 DIMENSIONS, CENTRES, SPREAD = 384, 1_000, 0.8
 WORDS, WORDS_EACH = 50_000, 8
 BATCH, QUERIES, NEAREST, MORE = 500, 200, 10, 5_000
-SETTLE_SECONDS = 15.0  # in which a server gives back the memory of its writes
 BUILD_SECONDS = 3_600.0
 
 VECTOR, TEXT = "vector", "full-text"
@@ -133,10 +133,7 @@ def listener(address: str) -> int | None:
 
 def resident_mb(process: int | None) -> float:
     """Memory of a process without its mapped files; 0 if it is not known."""
-    if process is None:
-        return 0.0
-    _, resident, of_files, *_ = map(int, Path(f"/proc/{process}/statm").read_text().split())
-    return (resident - of_files) * os.sysconf("SC_PAGE_SIZE") / 1e6
+    return anonymous_bytes(process) / 1e6
 
 
 async def built(addresses: Sequence[str], name: str) -> float:
