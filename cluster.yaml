@@ -2,10 +2,10 @@
 #
 #     ray up cluster.yaml       start it, or add what is missing; what runs is left alone
 #     ray down cluster.yaml     stop it; the data stays
-#     memgraph_ha check         is everything as this file says?
+#     rayft check         is everything as this file says?
 #
 # This machine needs Ray ("pip install ray"), rsync, and ssh to the first host; that one needs ssh
-# to the others. Made by "memgraph_ha config coordination.json": when the servers change there, make
+# to the others. Made by "rayft config coordination.json": when the servers change there, make
 # it anew, or correct the addresses here.
 
 cluster_name: rayft
@@ -26,7 +26,7 @@ file_mounts:
 rsync_exclude: [".git", ".venv", "__pycache__", "/rayft_data", "/tests", "/benchmarks"]
 
 # Python 3.11 or later must be there, the same version on each host. Leave this out if rayft is
-# installed already, and "ray" and "memgraph_ha" are found in a login shell.
+# installed already, and "ray" and "rayft" are found in a login shell.
 setup_commands:
   - python3 -m venv ~/rayft/venv
   - ~/rayft/venv/bin/pip install --quiet --upgrade ~/rayft/files
@@ -38,7 +38,7 @@ setup_commands:
 # background, and again whenever that host boots (--at-boot: a line in the crontab of ssh_user).
 worker_start_ray_commands:
   - >-
-    memgraph_ha start --at-boot
+    rayft start --at-boot
     --coordination_config_file=~/rayft/files/coordination.json
     --raft_config_file=~/rayft/files/raft.json
     --durability_directory=~/rayft/data
@@ -46,18 +46,18 @@ worker_start_ray_commands:
     --auth_enabled --auth_administrator_file=~/rayft/files/administrator
 
 head_start_ray_commands:
-  - echo 'memgraph_ha starts Ray by itself; no "ray start --autoscaling-config" is needed'
+  - echo 'rayft starts Ray by itself; no "ray start --autoscaling-config" is needed'
   # The first administrator, as name:password; drawn here unless you have put such a file into this
   # directory. Once the cluster has users it does not matter any more.
   - >-
     test -s ~/rayft/files/administrator || (umask 077 &&
     echo "neo4j:$(head -c 15 /dev/urandom | base64 | tr /+ xy)" > ~/rayft/files/administrator)
   - >-
-    memgraph_ha start --at-boot
+    rayft start --at-boot
     --coordination_config_file=~/rayft/files/coordination.json
     --raft_config_file=~/rayft/files/raft.json
     --durability_directory=~/rayft/data
     --bolt_address=0.0.0.0
     --auth_enabled --auth_administrator_file=~/rayft/files/administrator
-  - memgraph_ha start-workers
+  - rayft start-workers
   - echo 'log on as the file ~/rayft/files/administrator on this host says'

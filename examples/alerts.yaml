@@ -13,7 +13,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: No server leads, so nothing can be written.
-          description: A majority of the servers must be up. See memgraph_ha status.
+          description: A majority of the servers must be up. See rayft status.
       - alert: RayftServerDown
         expr: rayft_member_up == 0
         for: 1m
@@ -49,14 +49,14 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: The leader refuses writes, because memory or disks are nearly full. See memgraph_ha status.
+          summary: The leader refuses writes, because memory or disks are nearly full. See rayft status.
       - alert: RayftStandbyIsBehind
         expr: min by (job, namespace, cluster) (rayft_standby_healthy) == 0
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: This standby lacks data of its source, so a take-over would lose it.
-          description: memgraph_ha status names the databases, and says whether memgraph_ha follow runs.
+          description: rayft status names the databases, and says whether rayft follow runs.
       - alert: RayftWorkIsStuck
         expr: max by (job, namespace, cluster) (rayft_stuck) > 0
         for: 1m

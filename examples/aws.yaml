@@ -71,7 +71,7 @@ file_mounts:
 rsync_exclude: [".git", ".venv", "__pycache__", "/rayft_data", "/tests", "/benchmarks"]
 
 # Python 3.11 or later must be there, the same version on each host. Leave this out if rayft is
-# installed already, and "ray" and "memgraph_ha" are found in a login shell.
+# installed already, and "ray" and "rayft" are found in a login shell.
 setup_commands:
   - sudo apt-get update -qq && sudo apt-get install -y -qq python3-venv
   - python3 -m venv ~/rayft/venv
@@ -84,7 +84,7 @@ setup_commands:
 # background, and again whenever that host boots (--at-boot: a line in the crontab of ssh_user).
 worker_start_ray_commands:
   - >-
-    memgraph_ha start --at-boot
+    rayft start --at-boot
     --coordination_config_file=~/rayft/files/coordination.json
     --raft_config_file=~/rayft/files/raft.json
     --durability_directory=~/rayft/data
@@ -92,18 +92,18 @@ worker_start_ray_commands:
     --auth_enabled --auth_administrator_file=~/rayft/files/administrator
 
 head_start_ray_commands:
-  - echo 'memgraph_ha starts Ray by itself; no "ray start --autoscaling-config" is needed'
+  - echo 'rayft starts Ray by itself; no "ray start --autoscaling-config" is needed'
   # The first administrator, as name:password; drawn here unless you have put such a file into this
   # directory. Once the cluster has users it does not matter any more.
   - >-
     test -s ~/rayft/files/administrator || (umask 077 &&
     echo "neo4j:$(head -c 15 /dev/urandom | base64 | tr /+ xy)" > ~/rayft/files/administrator)
   - >-
-    memgraph_ha start --at-boot
+    rayft start --at-boot
     --coordination_config_file=~/rayft/files/coordination.json
     --raft_config_file=~/rayft/files/raft.json
     --durability_directory=~/rayft/data
     --bolt_address=0.0.0.0
     --auth_enabled --auth_administrator_file=~/rayft/files/administrator
-  - memgraph_ha start-workers
+  - rayft start-workers
   - echo 'log on as the file ~/rayft/files/administrator on this host says'

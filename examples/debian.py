@@ -1,7 +1,7 @@
 """The machine's own package catalogue as a graph, loaded while leaders die.
 
     python examples/debian.py --start          # starts three servers itself, stops them at the end
-    python examples/debian.py --data-directory rayft_data      # with ``memgraph_ha`` running
+    python examples/debian.py --data-directory rayft_data      # with ``rayft`` running
 
 reads ``apt-cache dumpavail`` (some 60,000 packages with several hundred thousand dependencies),
 loads it through Bolt with the official driver while the current leader's process is killed with

@@ -1,11 +1,11 @@
 #!/bin/sh
-# Runs memgraph_ha in the image. Servers listen on all addresses and ask for passwords, whatever
+# Runs rayft in the image. Servers listen on all addresses and ask for passwords, whatever
 # other flags are given. A flag of the user comes later, so it replaces the same one here.
 set -eu
 
 case "${1:--}" in
   -*) ;;
-  *) exec memgraph_ha "$@" ;; # a command, such as status
+  *) exec rayft "$@" ;; # a command, such as status
 esac
 
 authentication=--auth_enabled
@@ -16,4 +16,4 @@ for flag; do
     --server[-_]id*) advertised= ;; # its address is in the coordination file
   esac
 done
-exec memgraph_ha --bolt_address=0.0.0.0 $advertised $authentication "$@"
+exec rayft --bolt_address=0.0.0.0 $advertised $authentication "$@"

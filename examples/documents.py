@@ -2,7 +2,7 @@
 
     python examples/documents.py "Who mends the machine that helps in mist?"
 
-It needs a database (``memgraph_ha``, or its address in RAYFT_ADDRESS) and
+It needs a database (``rayft``, or its address in RAYFT_ADDRESS) and
 
     pip install 'ray[data]' onnxruntime 'tokenizers>=1' huggingface_hub
 

@@ -3,7 +3,7 @@
     python examples/duplicates.py --make    # adds a few customers and orders first
     python examples/duplicates.py --yes     # does not ask
 
-It needs a database (``memgraph_ha``, or its address in RAYFT_ADDRESS). The clean-up takes several
+It needs a database (``rayft``, or its address in RAYFT_ADDRESS). The clean-up takes several
 transactions, and other clients see none of them until the merge, which is one. If you decline, or
 if the program fails, the database stays as it was.
 """

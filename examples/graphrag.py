@@ -3,7 +3,7 @@
     python examples/graphrag.py "What did the storm damage?"
     python examples/graphrag.py --documents notes/ --level 0 "Who pays for the repairs?"
 
-It needs a database (``memgraph_ha``, or ``--address``; a user in NEO4J_USERNAME and NEO4J_PASSWORD)
+It needs a database (``rayft``, or ``--address``; a user in NEO4J_USERNAME and NEO4J_PASSWORD)
 and Neo4j's driver. The steps are those of Edge et al., *From Local to Global* (2024):
 
 1. Find the entities in each sentence. Two entities are related by the sentences that name both.

@@ -7,7 +7,7 @@ The first command invents a table of payments and goes on with it; the second on
 the columns ``payer``, ``payee`` and ``amount``. ``communities`` becomes a folder of Parquet files
 with the columns ``account`` and ``community``.
 
-It needs a database (``memgraph_ha``, or its address in RAYFT_ADDRESS) and Ray Data: ``pip install
+It needs a database (``rayft``, or its address in RAYFT_ADDRESS) and Ray Data: ``pip install
 'ray[data]'``. Payments go into the graph as they are read, each once, and the communities come
 out of it as they are found. So neither table has to fit into the program's memory.
 """

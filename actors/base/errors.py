@@ -55,8 +55,8 @@ OLDER = (
 DAMAGED = (
     "The data directory is damaged. Keep it for inspection, and leave this server stopped: the "
     "others go on while they are a majority. Put a new server in its place, with an empty "
-    "directory and an id that was never used: memgraph_ha replace-server. Only if no majority is "
-    "left for good: memgraph_ha recover DIRECTORY, on a directory that is not damaged."
+    "directory and an id that was never used: rayft replace-server. Only if no majority is "
+    "left for good: rayft recover DIRECTORY, on a directory that is not damaged."
 )
 
 

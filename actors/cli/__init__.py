@@ -1,4 +1,4 @@
-"""The ``memgraph_ha`` command and its subcommands."""
+"""The ``rayft`` command and its subcommands."""
 
 from rayft.actors.cli.main import main
 

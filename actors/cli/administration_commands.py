@@ -1,4 +1,4 @@
-"""``memgraph_ha servers``, ``add-server`` and their like: statements about a running cluster.
+"""``rayft servers``, ``add-server`` and their like: statements about a running cluster.
 
 Each connects over Bolt to any one server (``--address``), sends one statement of
 ``administration.py`` and prints the answer. Exit status: 0 done; 1 certainly not done, or not
@@ -90,7 +90,7 @@ _timeout = click.option(
 
 def _run(name: str, arguments: Sequence[str]) -> int:
     """Run a subcommand, and return its exit status."""
-    return run_subcommand(_group, "memgraph_ha", [name, *arguments])
+    return run_subcommand(_group, "rayft", [name, *arguments])
 
 
 @click.group(context_settings={"max_content_width": 100})
@@ -359,7 +359,7 @@ def _asking(address: str) -> Iterator[Ask]:
                 except DriverError as error:
                     raise Unknown(
                         f"the connection to {address} was lost ({error}). It is unknown whether "
-                        "this was done: check with memgraph_ha servers."
+                        "this was done: check with rayft servers."
                     ) from None
 
         yield ask
@@ -409,7 +409,7 @@ def _wait_for(ask: Ask, server_id: int, old_id: int, timeout: float) -> None:
         if time.monotonic() > deadline:
             raise Failed(
                 f"server {server_id} has not caught up within {timeout:g} s. It goes on by "
-                "itself; memgraph_ha servers shows its progress."
+                "itself; rayft servers shows its progress."
             )
         time.sleep(POLL_SECONDS)
 

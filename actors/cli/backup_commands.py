@@ -1,4 +1,4 @@
-"""``memgraph_ha backup`` and ``memgraph_ha restore``. ``backup/schedule.py`` has the schedule.
+"""``rayft backup`` and ``rayft restore``. ``backup/schedule.py`` has the schedule.
 
 Both connect over Bolt to any one server (``--address``). Exit status: 0 done; 1 certainly not done;
 2 called wrongly; 3 a restore was done in part, or its last answer was lost.
@@ -187,7 +187,7 @@ def _backup(
     named after its time: a directory, or a URL such as s3://bucket/folder. The backups in a folder
     share their data in its subfolder `blocks`, so each one stores only what has changed.
 
-    With --every, all transactions between the backups are archived, too. Then `memgraph_ha restore
+    With --every, all transactions between the backups are archived, too. Then `rayft restore
     TARGET --until MOMENT` restores them as they were at any moment. --verify says which moments.
     """
     if verify:
@@ -582,7 +582,7 @@ def _report(restored: Restored) -> None:
 def _run(name: str, arguments: Sequence[str]) -> int:
     """Run a subcommand, and return its exit status."""
     try:
-        return run_subcommand(_group, "memgraph_ha", [name, *directory_as_address(arguments)])
+        return run_subcommand(_group, "rayft", [name, *directory_as_address(arguments)])
     except BackupRefused as error:
         Failed(f"{error}. Nothing was done.").show()
         return NOT_DONE_STATUS

@@ -1,4 +1,4 @@
-"""``memgraph_ha`` as the child of a program that embeds it: it ends when the program does.
+"""``rayft`` as the child of a program that embeds it: it ends when the program does.
 
     python -m rayft.actors.cli.child PARENT_PROCESS_ID FLAG...
 

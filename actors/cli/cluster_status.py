@@ -1,4 +1,4 @@
-"""What ``memgraph_ha status`` says of a cluster: who leads, who is behind, and who may be stopped.
+"""What ``rayft status`` says of a cluster: who leads, who is behind, and who may be stopped.
 
 A pure function of what the cluster answered: SHOW SERVERS, SHOW STORAGE INFO and others.
 """
@@ -28,7 +28,7 @@ Row = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class ServerStatus:
-    """One server's row of ``memgraph_ha status``, with its fields in the columns' order."""
+    """One server's row of ``rayft status``, with its fields in the columns' order."""
 
     id: int
     role: str

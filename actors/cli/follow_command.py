@@ -1,4 +1,4 @@
-"""``memgraph_ha follow``: a second cluster that follows another one, and can take its place.
+"""``rayft follow``: a second cluster that follows another one, and can take its place.
 
 Exit status: 0 stopped, or taken over; 1 not done; 2 called wrongly.
 """
@@ -32,8 +32,8 @@ ANSWER_SECONDS_MAX: Final = 5.0
 
 
 def follow(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha follow``, and return its exit status."""
-    return run_subcommand(_follow, "memgraph_ha follow", arguments)
+    """Run ``rayft follow``, and return its exit status."""
+    return run_subcommand(_follow, "rayft follow", arguments)
 
 
 @click.command(context_settings={"max_content_width": 100})
@@ -75,8 +75,8 @@ def _follow(
     With --database, only that one is followed or taken over. NEO4J_DATABASE is ignored here.
 
     \b
-    memgraph_ha follow neo4j://10.0.0.1:7687 --address neo4j://10.9.0.1:7687
-    memgraph_ha follow --take-over --address neo4j://10.9.0.1:7687
+    rayft follow neo4j://10.0.0.1:7687 --address neo4j://10.9.0.1:7687
+    rayft follow --take-over --address neo4j://10.9.0.1:7687
     """
     if confirm and not replace:
         raise click.UsageError("--confirm needs --replace")

@@ -1,4 +1,4 @@
-"""The ``memgraph_ha`` command: check, start, watch, stop.
+"""The ``rayft`` command: check, start, watch, stop.
 
 A first word that is a name of ``SUBCOMMANDS`` makes it a command about a cluster, or about a
 directory, that is there already: its module is imported then, and does the rest.
@@ -25,6 +25,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from rayft.actors.base.config import is_loopback
 from rayft.actors.base.errors import DirectoryRefused, RayftError, explain_disk_error
+from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.leftovers import end_descendants
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, LaunchPlan, check, parse
 from rayft.actors.launch.preflight import check_host
@@ -89,7 +90,7 @@ def main(argv: Sequence[str] | None = None) -> None:
         if error.errno not in (errno.ENOSPC, errno.EDQUOT):
             raise
         with suppress(OSError):  # the output may go to the same disk
-            print(f"memgraph_ha: {explain_disk_error(error)}", file=sys.stderr, flush=True)
+            print(f"{program_name()}: {explain_disk_error(error)}", file=sys.stderr, flush=True)
         _exit(FAILURE_STATUS)
 
 
@@ -112,7 +113,7 @@ def _run(argv: Sequence[str] | None) -> None:
     try:
         _inspect_directories(plan)
     except DirectoryRefused as error:
-        print(f"memgraph_ha: {error}", file=sys.stderr)
+        print(f"{program_name()}: {error}", file=sys.stderr)
         sys.exit(BAD_CONFIGURATION_STATUS)
     shutdown = Shutdown()
     adopt_orphans()
@@ -128,7 +129,7 @@ def _run(argv: Sequence[str] | None) -> None:
     except RayftError as error:
         if shutdown.ended_early:  # the signal has reached what was started, too
             _give_up_start()
-        print(f"memgraph_ha: {error}", file=sys.stderr)
+        print(f"{program_name()}: {error}", file=sys.stderr)
         sys.exit(FAILURE_STATUS)
     if end in _ANEW:
         _start_anew({**environment, STARTED_ANEW: end.name})
@@ -162,8 +163,9 @@ def _start_anew(environment: dict[str, str]) -> NoReturn:
 
 def _refuse_command(word: str) -> NoReturn:
     near = difflib.get_close_matches(word, SUBCOMMANDS, n=1, cutoff=0.5)
-    remedy = f"Did you mean memgraph_ha {near[0]}?" if near else "memgraph_ha --help lists them."
-    print(f"memgraph_ha: there is no command {word}. {remedy}", file=sys.stderr)
+    name = program_name()
+    remedy = f"Did you mean {name} {near[0]}?" if near else f"{name} --help lists them."
+    print(f"{name}: there is no command {word}. {remedy}", file=sys.stderr)
     sys.exit(BAD_CONFIGURATION_STATUS)
 
 

@@ -1,4 +1,4 @@
-"""``memgraph_ha ping``: send an entry through the log by way of each server, and read from each.
+"""``rayft ping``: send an entry through the log by way of each server, and read from each.
 
 So it shows what a client of each server would notice now, which the state of the servers does not.
 """
@@ -26,8 +26,8 @@ POLL_SECONDS = 0.2
 
 
 def ping(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha ping``, and return its exit status."""
-    return run_subcommand(_ping, "memgraph_ha ping", arguments)
+    """Run ``rayft ping``, and return its exit status."""
+    return run_subcommand(_ping, "rayft ping", arguments)
 
 
 @click.command()

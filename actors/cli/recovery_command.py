@@ -1,4 +1,4 @@
-"""``memgraph_ha recover``: the operator's way out when the majority of a cluster is lost for good.
+"""``rayft recover``: the operator's way out when the majority of a cluster is lost for good.
 
 It works on one directory, offline: it shows what is there, says what may be lost, and does nothing
 before the cluster's id has been typed. Exit status: 0 done; 1 not done; 2 called wrongly.
@@ -124,14 +124,12 @@ def _ask(cluster_id: str, confirmed: str | None) -> None:
 def _done(server_id: int, cluster_id: str) -> str:
     return (
         f"Done. Server {server_id} is the only member of the new cluster {cluster_id}.\n"
-        f"Start it with memgraph_ha --server_id {server_id} --join and a coordination file that "
+        f"Start it with rayft --server_id {server_id} --join and a coordination file that "
         "has only\nits own entry. Then add servers, with new ids and empty directories: "
-        "memgraph_ha add-server.\nThe old files are in before-recovery-*, in its directory."
+        "rayft add-server.\nThe old files are in before-recovery-*, in its directory."
     )
 
 
 def recover(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha recover``, and return its exit status."""
-    return run_subcommand(
-        _command, "memgraph_ha recover", arguments, aborted="Nothing was changed."
-    )
+    """Run ``rayft recover``, and return its exit status."""
+    return run_subcommand(_command, "rayft recover", arguments, aborted="Nothing was changed.")

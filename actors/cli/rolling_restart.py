@@ -82,7 +82,7 @@ def restart_servers(
             if clock() > deadline:
                 raise NotHealthy(
                     f"{problem}, {seconds:g} s after it was asked to restart. The servers after "
-                    f"it were not restarted. {_done_text(done)} Look at its log. memgraph_ha "
+                    f"it were not restarted. {_done_text(done)} Look at its log. rayft "
                     "servers shows the state of the others."
                 )
             pause(POLL_SECONDS)

@@ -1,4 +1,4 @@
-"""Running a subcommand of ``memgraph_ha``: from its arguments to the exit status."""
+"""Running a subcommand of ``rayft``: from its arguments to the exit status."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ def _drop_output() -> None:
 
 
 def _run(command: click.Command, name: str, arguments: Sequence[str], aborted: str) -> int:
-    name = name.replace("memgraph_ha", program_name())
+    name = name.replace("rayft", program_name(), 1)
     try:
         with (
             command.make_context(

@@ -1,4 +1,4 @@
-"""Reads the flags of ``memgraph_ha`` about authentication.
+"""Reads the flags of ``rayft`` about authentication.
 
 A password never stands on a command line, where everybody on the machine can read it: the first
 administrator's comes from a file, or from a variable that images of Neo4j or Memgraph know. It is

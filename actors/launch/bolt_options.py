@@ -1,4 +1,4 @@
-"""Reads the flags of ``memgraph_ha`` about client connections.
+"""Reads the flags of ``rayft`` about client connections.
 
 Where Memgraph has such a flag, it has the same name here.
 """

@@ -1,6 +1,6 @@
 """Three servers for one Python program: what ``rayft.connect(directory=...)`` starts.
 
-They are ``memgraph_ha`` in a process of its own, with a Ray of its own, so the program's Ray, if it
+They are ``rayft`` in a process of its own, with a Ray of its own, so the program's Ray, if it
 has one, is not touched. The command ends with the program, however that ends
 (``actors/cli/child.py``).
 """

@@ -1,4 +1,4 @@
-"""What families of flags of ``memgraph_ha`` have in common: how they are added and read."""
+"""What families of flags of ``rayft`` have in common: how they are added and read."""
 
 from __future__ import annotations
 

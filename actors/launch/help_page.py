@@ -1,4 +1,4 @@
-"""The layout of ``memgraph_ha --help``: the commands first, and then the flags by subject."""
+"""The layout of ``rayft --help``: the commands first, and then the flags by subject."""
 
 from __future__ import annotations
 
@@ -52,9 +52,7 @@ _SUBJECTS = {
 
 def program_name() -> str:
     """The one of its two names by which the command was called."""
-    called = Path(sys.argv[0])
-    name = called.parent.name if called.name == "__main__.py" else called.name
-    return "rayft" if name == "rayft" else "memgraph_ha"
+    return "memgraph_ha" if Path(sys.argv[0]).name == "memgraph_ha" else "rayft"
 
 
 class GroupedHelp(click.Command):
@@ -69,7 +67,7 @@ class GroupedHelp(click.Command):
             with formatter.section(title):
                 formatter.write_dl(list(commands.items()))
         with formatter.section("Without a command"):
-            formatter.write_text((self.help or "").replace("memgraph_ha --", f"{name} --"))
+            formatter.write_text((self.help or "").replace("rayft --", f"{name} --"))
         flags = self.get_params(ctx)
         for title, pattern in _SUBJECTS.items():
             own = [flag for flag in flags if re.match(pattern, flag.name or "")]

@@ -1,4 +1,4 @@
-"""The command line of ``memgraph_ha``: from arguments to a plan of what to start.
+"""The command line of ``rayft``: from arguments to a plan of what to start.
 
 Three steps, each a value that can be printed and tested::
 
@@ -98,7 +98,7 @@ LOCAL_HOST = "127.0.0.1"
 TRANSPORTS = ("sockets", "ray")
 _BEGAN_ALONE = (
     "the cluster in the data directory began with server 1 alone, so the file's other servers "
-    "start only once they have been added (memgraph_ha add-server)"
+    "start only once they have been added (rayft add-server)"
 )
 
 
@@ -255,17 +255,18 @@ Ctrl-C stops the servers. Their data is in ./rayft_data and is there again at th
 To run each server on a host of its own, list the servers in coordination.json:
     [[1, "10.0.0.1", 7001], [2, "10.0.0.2", 7001], [3, "10.0.0.3", 7001]]
 Then start server 1 on the first host, and servers 2 and 3 on the others:
-    memgraph_ha --server_id 1 --coordination_config_file coordination.json
+    rayft --server_id 1 --coordination_config_file coordination.json
 
 Flags may be written with dashes or underscores. This command has two names,
-memgraph_ha and rayft.
+rayft and memgraph_ha.
 """
 
 
 def _show_version(context: click.Context, _parameter: click.Parameter, wanted: bool) -> None:
     if not wanted or context.resilient_parsing:
         return
-    click.echo(f"memgraph_ha of rayft {installed_version()}")
+    alias = "" if program_name() == "rayft" else f"{program_name()} of "
+    click.echo(f"{alias}rayft {installed_version()}")
     context.exit()
 
 
@@ -471,7 +472,7 @@ def check(options: Options) -> LaunchPlan:
 
 
 def _end(error: Exception) -> NoReturn:
-    click.echo(f"memgraph_ha: {error}", err=True)
+    click.echo(f"{program_name()}: {error}", err=True)
     raise SystemExit(BAD_CONFIGURATION_STATUS) from None
 
 
@@ -551,7 +552,7 @@ def _new_servers(
     missing = (options.servers or len(present)) - len(present)
     if missing < 0:
         message = f"the cluster in {options.durability_directory} has {len(present)} servers"
-        remedy = "leave --servers out; memgraph_ha remove-server shrinks a running cluster"
+        remedy = "leave --servers out; rayft remove-server shrinks a running cluster"
         refuse_flag(f"--servers {options.servers}", message, remedy)
     first = max([*removed, *(server.member.server_id for server in present)]) + 1
     return tuple(_joining(server_id, options) for server_id in range(first, first + missing))

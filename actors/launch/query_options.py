@@ -1,4 +1,4 @@
-"""Reads the flags of ``memgraph_ha`` that say what queries may do.
+"""Reads the flags of ``rayft`` that say what queries may do.
 
 They are the same for every server of a cluster, or a query works on one leader and not on the next;
 nobody checks that, since each server is its operator's.

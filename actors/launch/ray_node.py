@@ -164,7 +164,7 @@ def connect_ray(address: str | None = None, **options: Any) -> None:
     except (ConnectionError, RuntimeError, ValueError) as error:
         raise RayftError(
             f"No Ray cluster can be joined at {address or 'this host'}: {error}. Start it first "
-            "(ray up cluster.yaml, or memgraph_ha --server_id on each host)."
+            "(ray up cluster.yaml, or rayft --server_id on each host)."
         ) from error
     ray_patches.stop_listening_to_head()
 

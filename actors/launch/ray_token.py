@@ -64,7 +64,7 @@ def keep_token(directory: Path) -> None:
 def put_token_back(directory: Path) -> bool:
     """Where ``~/.ray/auth_token`` is not the cluster's token any more, make it so.
 
-    Programs on this host and ``memgraph_ha start-workers`` read it there. What was there stays in
+    Programs on this host and ``rayft start-workers`` read it there. What was there stays in
     ``auth_token.replaced``.
     """
     kept, home = _read(directory / NAME), _home_file()

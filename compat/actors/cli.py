@@ -1,4 +1,4 @@
-"""``python -m actors.cli``, and ``from actors.cli import main``: the ``memgraph_ha`` command."""
+"""``python -m actors.cli``, and ``from actors.cli import main``: the ``rayft`` command."""
 
 from rayft.actors.cli import main
 

@@ -70,7 +70,7 @@ class GraphScript:
         if len(row) > TEXT_CHARS_MAX - CHARS_MAX:
             raise LimitError(
                 f"A node or relationship has {len(row):,} characters of properties, too many for a "
-                "Cypher statement. Write the graph in another form: memgraph_ha export "
+                "Cypher statement. Write the graph in another form: rayft export "
                 "graph.jsonl, or a backup."
             )
         rows = self._waiting.setdefault(statement, [])

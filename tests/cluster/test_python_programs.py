@@ -371,7 +371,7 @@ import sys, rayft
 try:
     rayft.connect(sys.argv[1])
 except rayft.NotReachable as error:
-    assert sys.argv[1][7:] in str(error) and "memgraph_ha" in str(error), error
+    assert sys.argv[1][7:] in str(error) and "`rayft`" in str(error), error
 else:
     raise AssertionError
 assert "ray" not in sys.modules

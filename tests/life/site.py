@@ -81,7 +81,7 @@ class Site(BoltCluster):
         return graph
 
     def status(self) -> ClusterStatus:
-        """What ``memgraph_ha status`` finds."""
+        """What ``rayft status`` finds."""
         return _status_by(lambda statement: self.run(str(statement), "neo4j"))
 
     # ----------------------------------------------------------------- time and processes

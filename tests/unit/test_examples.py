@@ -39,7 +39,7 @@ def test_a_cloud_starts_servers_as_own_hosts_do() -> None:
 @pytest.mark.skipif(shutil.which("systemd-analyze") is None, reason="needs systemd-analyze")
 def test_systemd_takes_the_unit(tmp_path: Path) -> None:
     text = (EXAMPLES / "rayft@.service").read_text("utf-8")
-    program = "/opt/rayft/bin/memgraph_ha"
+    program = "/opt/rayft/bin/rayft"
     assert program in text
     (tmp_path / "rayft@.service").write_text(text.replace(program, "/bin/true"))
     verify = ["systemd-analyze", "verify", str(tmp_path / "rayft@1.service")]
@@ -67,9 +67,9 @@ def test_the_image_gets_nothing_that_git_ignores() -> None:
 
 
 def _through_the_entrypoint(folder: Path, arguments: list[str]) -> list[str]:
-    """What ``memgraph_ha`` is given in the image."""
-    (folder / "memgraph_ha").write_text('#!/bin/sh\nprintf "%s\\n" "$@"')
-    (folder / "memgraph_ha").chmod(0o755)
+    """What ``rayft`` is given in the image."""
+    (folder / "rayft").write_text('#!/bin/sh\nprintf "%s\\n" "$@"')
+    (folder / "rayft").chmod(0o755)
     shell, script = json.loads(_dockerfile()["ENTRYPOINT"])
     command = [shell, f"{EXAMPLES}{script}", *arguments]
     return subprocess.check_output(command, env={"PATH": f"{folder}:/bin"}, text=True).splitlines()
@@ -149,7 +149,7 @@ def test_the_cron_job_reaches_the_backup_command(tmp_path, capsys) -> None:
     with pytest.raises(SystemExit) as end:
         main([*arguments, "--help"])  # an unknown flag is refused before help is shown
     assert end.value.code == 0
-    assert capsys.readouterr().out.startswith("Usage: memgraph_ha backup")
+    assert capsys.readouterr().out.startswith("Usage: rayft backup")
 
 
 def test_a_pod_has_a_limit_on_memory_and_opens_only_bolt_to_strangers() -> None:

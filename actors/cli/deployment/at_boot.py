@@ -1,8 +1,8 @@
-"""``memgraph_ha start --at-boot``: a line in the user's crontab starts the server at each boot.
+"""``rayft start --at-boot``: a line in the user's crontab starts the server at each boot.
 
 ``@reboot`` needs neither root nor a service manager, so it works on whatever hosts ``ray up`` can
 reach. The line is ours by its last words, stands there once, and goes when the server is stopped on
-purpose (``memgraph_ha stop``, ``ray stop``, ``ray down``), not when the host shuts down. Who wants
+purpose (``rayft stop``, ``ray stop``, ``ray down``), not when the host shuts down. Who wants
 systemd instead finds a unit in ``examples/``.
 
 What is started is a script beside the data. It has the whole environment in which ``start`` was
@@ -24,7 +24,7 @@ from rayft.actors.cli.subcommand import PROGRAM
 __all__ = ["FLAG", "forget", "remember"]
 
 FLAG = "--at-boot"
-_MARK = "# memgraph_ha start --at-boot"
+_MARK = "# memgraph_ha start --at-boot"  # as in the crontabs that releases have written
 _SECONDS_MAX = 10.0
 # They tell of the login or the shell, or of what "ray up" did there.
 _PASSING = {"_", "OLDPWD", "PWD", "SHLVL", "TERM", "XDG_RUNTIME_DIR", "XDG_SESSION_ID"}

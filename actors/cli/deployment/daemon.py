@@ -1,6 +1,6 @@
-"""``memgraph_ha start`` and ``stop``: this host's server in the background.
+"""``rayft start`` and ``stop``: this host's server in the background.
 
-``start`` takes the flags of ``memgraph_ha`` itself and returns when the server is there. Behind it
+``start`` takes the flags of ``rayft`` itself and returns when the server is there. Behind it
 stays a *daemon*, a small process that belongs to no terminal and no ssh session: it runs the
 command of the foreground, and runs it again whenever that ends otherwise than by a clean stop or a
 bad configuration. Where ``--server_id`` is not given, the server is the one that the coordination
@@ -14,7 +14,7 @@ before it did.
 ``ray stop`` ends the database of its host as well, because a daemon carries a name of Ray's family
 (``ray::``), which is how that command finds what to end. On the host from which ``ray up`` started
 the others, ``ray stop`` is all that ``ray down`` does: there the daemon passes it on
-(``hosts.py``). A daemon that is told to stop by anybody else (a shutdown, ``memgraph_ha stop``)
+(``hosts.py``). A daemon that is told to stop by anybody else (a shutdown, ``rayft stop``)
 tells nobody.
 """
 
@@ -38,6 +38,7 @@ from rayft.actors.cli.deployment import at_boot
 from rayft.actors.cli.deployment.host_probe import is_of_this_host
 from rayft.actors.cli.deployment.hosts import stop_workers_in_background
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
+from rayft.actors.launch.help_page import program_name
 from rayft.actors.launch.options import BAD_CONFIGURATION_STATUS, check, parse
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import put_token_back
@@ -58,7 +59,7 @@ STABLE_UPTIME_SECONDS = 60.0
 WAKE_SECONDS = 1.0
 POLL_SECONDS = 0.1
 _START_HELP = """\
-Usage: memgraph_ha start [--at-boot] [OPTIONS]
+Usage: rayft start [--at-boot] [OPTIONS]
 
   Start this host's server in the background, and return when it is ready.
 
@@ -68,12 +69,12 @@ Usage: memgraph_ha start [--at-boot] [OPTIONS]
 
 Options:
   --at-boot  Start the server also when this host boots (a line in the crontab).
-  All options of memgraph_ha itself: see memgraph_ha --help.
+  All options of rayft itself: see rayft --help.
 """
 _STOP_HELP = """\
-Usage: memgraph_ha stop [--durability_directory DIRECTORY]
+Usage: rayft stop [--durability_directory DIRECTORY]
 
-  Stop the server that "memgraph_ha start" started on this host. It does not
+  Stop the server that "rayft start" started on this host. It does not
   start at boot any more.
 """
 NAME = b"ray::rayft"  # at most 15 characters, by which ``ray stop`` finds it
@@ -141,7 +142,7 @@ class DaemonFiles:
 
 
 def start(arguments: Sequence[str]) -> int:
-    """``memgraph_ha start``: start this host's server in the background; the exit status.
+    """``rayft start``: start this host's server in the background; the exit status.
 
     0 also if it runs already. 1: it is not there yet, or cannot be; the lines before say why.
     """
@@ -153,7 +154,7 @@ def start(arguments: Sequence[str]) -> int:
     plan = check(parse(arguments))
     if plan.mode != "one":
         print(
-            "memgraph_ha start: there is no server to start. Give both files, "
+            "rayft start: there is no server to start. Give both files, "
             "--coordination_config_file and --raft_config_file.",
             file=sys.stderr,
         )
@@ -205,12 +206,12 @@ def _with_own_id(arguments: Sequence[str]) -> list[str]:
         remedy = "write the address there by which the other hosts reach this one"
     elif all(is_loopback(m.host) for m in members):
         problem = f"its addresses ({listed}) can only be reached from their own machine"
-        remedy = "write the addresses of the hosts there, or run memgraph_ha without start"
+        remedy = "write the addresses of the hosts there, or run rayft without start"
     else:
         ids = ", ".join(str(m.server_id) for m in here)
         problem = f"it has several servers for this host ({ids})"
         remedy = "say which one with --server_id"
-    print(f"memgraph_ha: {file}: {problem}\n  To fix this, {remedy}.", file=sys.stderr)
+    print(f"{program_name()}: {file}: {problem}\n  To fix this, {remedy}.", file=sys.stderr)
     raise SystemExit(BAD_CONFIGURATION_STATUS)
 
 
@@ -222,8 +223,7 @@ def _compare(files: DaemonFiles, server_id: int, arguments: Sequence[str]) -> No
     )
     if record.get("arguments", list(arguments)) != list(arguments):
         print(
-            "  It was started with other flags. To use the new ones, run memgraph_ha stop and "
-            "then start."
+            "  It was started with other flags. To use the new ones, run rayft stop and then start."
         )
 
 
@@ -245,7 +245,7 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
         if time.monotonic() > deadline:
             print(
                 f"the server has not started within {START_SECONDS_MAX:.0f} s. It goes on "
-                f"starting in the background: see {files.log}. To end it, run memgraph_ha stop.",
+                f"starting in the background: see {files.log}. To end it, run rayft stop.",
                 file=sys.stderr,
             )
             return NOT_DONE_STATUS
@@ -253,7 +253,7 @@ def _wait_until_there(files: DaemonFiles, there: str, *, show: bool) -> int:
 
 
 def stop(arguments: Sequence[str]) -> int:
-    """``memgraph_ha stop``: end what ``start`` started on this host; the exit status."""
+    """``rayft stop``: end what ``start`` started on this host; the exit status."""
     if {"-h", "--help"} & set(arguments):
         print(_STOP_HELP, end="")
         return 0

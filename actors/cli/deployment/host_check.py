@@ -1,4 +1,4 @@
-"""``memgraph_ha check``: do ``cluster.yaml``, the coordination file and the hosts agree?
+"""``rayft check``: do ``cluster.yaml``, the coordination file and the hosts agree?
 
 Three looks, none of which changes anything: the file by itself (Ray's own schema), the file against
 the servers of the coordination file that it has the hosts start with, and every host, by ssh, all
@@ -70,8 +70,8 @@ def start_flags(launch: Launch, file: str) -> dict[str, str]:
             pairs = (re.split("[= ]", flag, maxsplit=1) for flag in flags)
             return {pair[0].replace("-", "_"): pair[1] for pair in pairs if len(pair) == 2}
     raise RayftError(
-        f"{file}: worker_start_ray_commands does not run memgraph_ha start. Use the line that "
-        "memgraph_ha config writes."
+        f"{file}: worker_start_ray_commands does not run rayft start. Use the line that "
+        "rayft config writes."
     )
 
 
@@ -188,7 +188,7 @@ def compare_hosts(
 # --- The command ----------------------------------------------------------------------------------
 
 
-@click.command(name="memgraph_ha check", context_settings={"max_content_width": 100})
+@click.command(name="rayft check", context_settings={"max_content_width": 100})
 @click.argument("file", default="cluster.yaml")
 def _command(file: str) -> None:
     """Check that FILE, the coordination file and the hosts agree. Changes nothing."""
@@ -244,5 +244,5 @@ def _tell(seen: Sequence[_Seen], *, installs: bool) -> bool:
 
 
 def check(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha check``; return 0 if all is well, 1 if not, 2 for wrong usage."""
-    return run_subcommand(_command, "memgraph_ha check", arguments)
+    """Run ``rayft check``; return 0 if all is well, 1 if not, 2 for wrong usage."""
+    return run_subcommand(_command, "rayft check", arguments)

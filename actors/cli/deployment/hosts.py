@@ -1,4 +1,4 @@
-"""``memgraph_ha start-workers``: from the head's host, start the others; what ``ray up`` ends with.
+"""``rayft start-workers``: from the head's host, start the others; what ``ray up`` ends with.
 
 ``ray up`` prepares one host, the head's: it copies the files there that ``cluster.yaml`` names,
 runs the setup commands and then the start commands. The rest is ours, and is this: the same for
@@ -39,6 +39,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.deployment.host_facts import HostFacts, differences
 from rayft.actors.cli.deployment.host_probe import is_of_this_host
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, PROGRAM
+from rayft.actors.launch.help_page import program_name
 
 __all__ = [
     "BOOTSTRAP",
@@ -93,7 +94,7 @@ class Launch:
             if not isinstance(found, dict) or "provider" not in found:
                 raise RayftError(
                     f"{file} is not a cluster.yaml: it has no provider. If it is a coordination "
-                    f"file, create a cluster.yaml first: memgraph_ha config {file}"
+                    f"file, create a cluster.yaml first: rayft config {file}"
                 )
             provider, auth = found["provider"], found["auth"]
             local = provider["type"] == "local"
@@ -116,7 +117,7 @@ class Launch:
             )
         except FileNotFoundError:
             raise RayftError(
-                f"{file} does not exist. memgraph_ha config writes a cluster.yaml, and ray up "
+                f"{file} does not exist. rayft config writes a cluster.yaml, and ray up "
                 f"puts {BOOTSTRAP} on the head's host."
             ) from None
         except (OSError, KeyError, TypeError, yaml.YAMLError) as error:
@@ -223,13 +224,13 @@ def _last_words(lines: Sequence[str]) -> str:
 
 
 def start_workers(arguments: Sequence[str]) -> int:
-    """``memgraph_ha start-workers [FILE]``; 0 if all hosts serve, else 1."""
+    """``rayft start-workers [FILE]``; 0 if all hosts serve, else 1."""
     from rayft.actors.cli.deployment.cloud import worker_addresses
 
     try:
         launch = Launch.read(_file(arguments), lambda found: worker_addresses(found, print))
     except RayftError as error:
-        print(f"memgraph_ha: {error}", file=sys.stderr)
+        print(f"{program_name()}: {error}", file=sys.stderr)
         return NOT_DONE_STATUS
     here = HostFacts.of_this_host()
     with _one_at_a_time(), ThreadPoolExecutor(max(1, len(launch.workers))) as pool:
@@ -296,11 +297,11 @@ def _set_up(launch: Launch, shell: Shell, report: Callable[[str], None]) -> None
 
 
 def stop_workers(arguments: Sequence[str]) -> int:
-    """``memgraph_ha stop-workers [FILE]``: ``ray stop`` on every worker; 0 if all have stopped."""
+    """``rayft stop-workers [FILE]``: ``ray stop`` on every worker; 0 if all have stopped."""
     try:
         launch = Launch.read(_file(arguments))
     except RayftError as error:
-        print(f"memgraph_ha: {error}", file=sys.stderr)
+        print(f"{program_name()}: {error}", file=sys.stderr)
         return NOT_DONE_STATUS
 
     def end(host: str) -> bool:

@@ -1,4 +1,4 @@
-"""``memgraph_ha config``: a ``cluster.yaml`` for ``ray up``, from the coordination file.
+"""``rayft config``: a ``cluster.yaml`` for ``ray up``, from the coordination file.
 
 The file is text with a comment for whoever edits it, not a dump: it is meant to be read and kept.
 The repository's own ``cluster.yaml`` is what comes out for three hosts (a test holds that).
@@ -27,10 +27,10 @@ _TEMPLATE = """\
 #
 #     ray up cluster.yaml       start it, or add what is missing; what runs is left alone
 #     ray down cluster.yaml     stop it; the data stays
-#     memgraph_ha check         is everything as this file says?
+#     rayft check         is everything as this file says?
 #
 # This machine needs Ray ("pip install ray"), rsync, and ssh to the first host; that one needs ssh
-# to the others. Made by "memgraph_ha config {coordination}": when the servers change there, make
+# to the others. Made by "rayft config {coordination}": when the servers change there, make
 # it anew, or correct the addresses here.
 
 cluster_name: {name}
@@ -59,7 +59,7 @@ worker_start_ray_commands:
     {start}
 
 head_start_ray_commands:
-  - echo 'memgraph_ha starts Ray by itself; no "ray start --autoscaling-config" is needed'
+  - echo 'rayft starts Ray by itself; no "ray start --autoscaling-config" is needed'
   # The first administrator, as name:password; drawn here unless you have put such a file into this
   # directory. Once the cluster has users it does not matter any more.
   - >-
@@ -67,13 +67,13 @@ head_start_ray_commands:
     echo "neo4j:$(head -c 15 /dev/urandom | base64 | tr /+ xy)" > ~/rayft/files/administrator)
   - >-
     {start}
-  - memgraph_ha start-workers
+  - rayft start-workers
   - echo 'log on as the file ~/rayft/files/administrator on this host says'
 """
 
 _INSTALL = """\
 # Python 3.11 or later must be there, the same version on each host. Leave this out if rayft is
-# installed already, and "ray" and "memgraph_ha" are found in a login shell.
+# installed already, and "ray" and "rayft" are found in a login shell.
 setup_commands:
   - python3 -m venv ~/rayft/venv
   - ~/rayft/venv/bin/pip install --quiet --upgrade ~/rayft/files
@@ -81,7 +81,7 @@ setup_commands:
     grep -qs rayft/venv ~/.bashrc ||
     echo 'export PATH="$HOME/rayft/venv/bin:$PATH"' >> ~/.bashrc"""
 _INSTALLED = """\
-# rayft is installed on every host: "ray" and "memgraph_ha" are found in a login shell.
+# rayft is installed on every host: "ray" and "rayft" are found in a login shell.
 setup_commands: []"""
 
 
@@ -98,7 +98,7 @@ def cluster_yaml(
     """The text of a cluster.yaml. ``installed`` says that the hosts have rayft already."""
     hosts = list(dict.fromkeys(m.host for m in coordination.members))
     start = (
-        "memgraph_ha start --at-boot\n"
+        "rayft start --at-boot\n"
         f"    --coordination_config_file=~/rayft/files/{file}\n"
         f"    --raft_config_file=~/rayft/files/{raft_file}\n"
         "    --durability_directory=~/rayft/data\n"
@@ -118,7 +118,7 @@ def cluster_yaml(
     )
 
 
-@click.command(name="memgraph_ha config", context_settings={"max_content_width": 100})
+@click.command(name="rayft config", context_settings={"max_content_width": 100})
 @click.argument("coordination", default="coordination.json")
 @click.option("--raft", default="raft.json", show_default=True, help="The other file.")
 @click.option("--output", default="cluster.yaml", show_default=True, help="- prints it.")
@@ -190,5 +190,5 @@ def _check_hosts(coordination: Coordination, file: str) -> None:
 
 
 def config(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha config``, and return its exit status."""
-    return run_subcommand(_command, "memgraph_ha config", arguments)
+    """Run ``rayft config``, and return its exit status."""
+    return run_subcommand(_command, "rayft config", arguments)

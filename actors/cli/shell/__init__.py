@@ -1,1 +1,1 @@
-"""``memgraph_ha shell``: type Cypher and see the answers, or run scripts."""
+"""``rayft shell``: type Cypher and see the answers, or run scripts."""

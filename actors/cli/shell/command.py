@@ -1,4 +1,4 @@
-"""``memgraph_ha shell``: its flags, and where its statements come from.
+"""``rayft shell``: its flags, and where its statements come from.
 
 They come from ``-c``, from ``-f``, from standard input, or from a person at a terminal. Exit
 status: 0 all was done; 1 a statement failed; 2 called wrongly; 3 unknown whether it was done.
@@ -36,8 +36,8 @@ _LINE: Final = re.compile(r"\(line (\d+)(?=, column)")
 
 
 def shell(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha shell``, and return its exit status."""
-    return run_subcommand(_shell, "memgraph_ha shell", arguments)
+    """Run ``rayft shell``, and return its exit status."""
+    return run_subcommand(_shell, "rayft shell", arguments)
 
 
 @click.command(context_settings={"max_content_width": 100})
@@ -98,9 +98,9 @@ def _shell(uri: str | None, address: str, **options: Any) -> None:
     shell asks for statements. :help lists its commands.
 
     \b
-    memgraph_ha shell -c 'MATCH (n) RETURN count(n)'
-    memgraph_ha shell --format csv -c 'MATCH (p:Person) RETURN p.name, p.born' > people.csv
-    memgraph_ha shell < script.cypher
+    rayft shell -c 'MATCH (n) RETURN count(n)'
+    rayft shell --format csv -c 'MATCH (p:Person) RETURN p.name, p.born' > people.csv
+    rayft shell < script.cypher
     """
     if options["fail_fast"] and options["fail_at_end"]:
         raise click.UsageError("--fail-fast and --fail-at-end exclude each other.")

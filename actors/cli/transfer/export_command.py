@@ -1,4 +1,4 @@
-"""``memgraph_ha export``: the graph, or the rows of a query, as files.
+"""``rayft export``: the graph, or the rows of a query, as files.
 
 Exit status: 0 done; 1 not done; 2 called wrongly. A file or folder that is not complete is removed.
 """
@@ -39,8 +39,8 @@ __all__ = ["export"]
 
 
 def export(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha export``, and return its exit status."""
-    return run_subcommand(_export, "memgraph_ha export", directory_as_address(arguments))
+    """Run ``rayft export``, and return its exit status."""
+    return run_subcommand(_export, "rayft export", directory_as_address(arguments))
 
 
 @click.command(context_settings={"max_content_width": 100})
@@ -74,10 +74,10 @@ def _export(
     other forms, and - for standard output.
 
     \b
-    memgraph_ha export graph/                  CSV for memgraph_ha import and neo4j-admin
-    memgraph_ha export graph.jsonl             JSON Lines: all types of values, in one file
-    memgraph_ha export graph.cypher            a script for any database with Cypher
-    memgraph_ha export people.csv --query 'MATCH (p:Person) RETURN p.name, p.born'
+    rayft export graph/                  CSV for rayft import and neo4j-admin
+    rayft export graph.jsonl             JSON Lines: all types of values, in one file
+    rayft export graph.cypher            a script for any database with Cypher
+    rayft export people.csv --query 'MATCH (p:Person) RETURN p.name, p.born'
     """
     form = form or form_of(target)
     if not form:

@@ -1,4 +1,4 @@
-"""``memgraph_ha import``: files, or another database, into the graph of a running cluster.
+"""``rayft import``: files, or another database, into the graph of a running cluster.
 
 Exit status: 0 everything was imported; 1 something was left out, or it stopped early; 2 called
 wrongly.
@@ -52,10 +52,10 @@ __all__ = ["import_files"]
 
 
 def import_files(arguments: Sequence[str]) -> int:
-    """Run ``memgraph_ha import``, and return its exit status."""
+    """Run ``rayft import``, and return its exit status."""
     stopped = "Stopped. What was imported stays; the same command goes on from there."
     arguments = directory_as_address(arguments)
-    return run_subcommand(_import, "memgraph_ha import", arguments, aborted=stopped)
+    return run_subcommand(_import, "rayft import", arguments, aborted=stopped)
 
 
 def _text_option(flag: str, default: str, metavar: str, text: str) -> Callable[[Any], Any]:
@@ -179,12 +179,12 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     A flag's COLUMN may be written TABLE.COLUMN.
 
     \b
-    memgraph_ha import shop/                   a folder of tables, or an export
-    memgraph_ha import shop/ --save-mapping shop.yaml
-    memgraph_ha import --mapping shop.yaml
-    memgraph_ha import --nodes Person=people.csv --id email
-    memgraph_ha import --nodes Person=people.csv --relationships KNOWS=knows.csv --from a --to b
-    memgraph_ha import neo4j://old-host --source-username neo4j
+    rayft import shop/                   a folder of tables, or an export
+    rayft import shop/ --save-mapping shop.yaml
+    rayft import --mapping shop.yaml
+    rayft import --nodes Person=people.csv --id email
+    rayft import --nodes Person=people.csv --relationships KNOWS=knows.csv --from a --to b
+    rayft import neo4j://old-host --source-username neo4j
     """
     options = _options(flags)
     cleans, only_reads = (
@@ -390,5 +390,5 @@ def _clean(cluster: Cluster, undo: bool) -> None:
         )
         raise Failed(
             f"a script cannot be undone: {done} are committed, and stay. Run its command again to "
-            "go on, or memgraph_ha import --forget to give it up"
+            "go on, or rayft import --forget to give it up"
         )

@@ -1,4 +1,4 @@
-"""Makes the plan of ``memgraph_ha import`` from its files, flags and the user's answers."""
+"""Makes the plan of ``rayft import`` from its files, flags and the user's answers."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ __all__ = ["confirm", "has_terminal", "make_plan", "open_files", "save_plan"]
 
 def save_plan(plan: Plan, path: Path) -> None:
     save_mapping(path, [(mapped.table, mapped.mapping) for mapped in plan.tables], plan.options)
-    click.echo(f"Wrote {path}. To import by it: memgraph_ha import --mapping {path}")
+    click.echo(f"Wrote {path}. To import by it: rayft import --mapping {path}")
 
 
 def open_files(

@@ -1,4 +1,4 @@
-"""The database that ``memgraph_ha import`` copies: its address and login, and reading it.
+"""The database that ``rayft import`` copies: its address and login, and reading it.
 
 The source has a login of its own, so the cluster's password is never sent to it. Only the named
 server is asked, whatever the scheme: the routing table of a Neo4j in a container often names

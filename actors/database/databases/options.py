@@ -68,7 +68,7 @@ def read_options(given: Iterable[tuple[str, Any]]) -> Options:
             case name if name.startswith(("seed", "existing")):
                 raise _wrong(
                     f"There is no option {key[:100]}. Create the database, and then fill it with "
-                    "memgraph_ha restore or memgraph_ha import"
+                    "rayft restore or rayft import"
                 )
             case _:
                 raise _wrong(

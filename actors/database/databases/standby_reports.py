@@ -1,4 +1,4 @@
-"""What a standby cluster knows of its source: the last report of each ``memgraph_ha follow``.
+"""What a standby cluster knows of its source: the last report of each ``rayft follow``.
 
 Reports are part of the replicated state. So status, metrics and a take-over can say what is behind
 when the source and the command are both lost, and a restarted command knows whom it has followed.
@@ -76,7 +76,7 @@ class StandbyReport(Struct, frozen=True):
         if self.trouble:
             yield f"{self.source} is not followed: {self.trouble}"
         elif now - self.time_ms / 1000 > LATE_SECONDS:
-            yield f"`memgraph_ha follow {self.source}` has not reported since {self.time_text}"
+            yield f"`rayft follow {self.source}` has not reported since {self.time_text}"
         named = [str(lag) for lag in self.lags if lag.is_problem]
         yield from named
         if self.problem_count > len(named):

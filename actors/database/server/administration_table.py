@@ -262,7 +262,7 @@ def _not_running(statement: ServerAction, met: Mapping[int, PeerRecord]) -> str:
     was = "has ended again" if known is not None and known.place.directory else "did not come"
     return (
         f"Server {server_id} {was}: a server must run before it is added. Start it at {address} "
-        f"with memgraph_ha --server_id {server_id} --join, with entries for server 1 and for "
+        f"with rayft --server_id {server_id} --join, with entries for server 1 and for "
         f"itself in its coordination file, and run this again."
     )
 

@@ -123,7 +123,7 @@ class LogArchiving:
                 f"{text}, and a part behind that is lost: no moment from then until the next "
                 "backup can be restored"
             )
-        return f"{text}: see what `memgraph_ha backup` says"
+        return f"{text}: see what `rayft backup` says"
 
 
 def _without_users(found: EntriesFound) -> Iterator[Entry]:

@@ -436,7 +436,7 @@ def read_backup(
     contents = read_contents(reader)
     if len(contents.sizes) > 1 or contents.lists:
         what = "only a list of blocks" if contents.lists else "several databases"
-        raise CorruptionError(f"it holds {what}, and needs `memgraph_ha restore`")
+        raise CorruptionError(f"it holds {what}, and needs `rayft restore`")
     (root,) = (read_graph_file(checked(pieces)) for _, pieces in graph_files(reader))
     return contents.head, root
 

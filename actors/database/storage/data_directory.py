@@ -155,7 +155,7 @@ class DataDirectory:
                 raise ServerRemoved(removed_text(server_id, path))
             if (path / "recovering" / "plan.json").exists():
                 raise DirectoryRefused(
-                    f"A recovery of {path} was interrupted. Finish it: memgraph_ha recover {path}"
+                    f"A recovery of {path} was interrupted. Finish it: rayft recover {path}"
                 )
             before = found or Identity(FORMAT_VERSION, server_id, "", 0)
             identity = replace(
@@ -255,7 +255,7 @@ def removed_text(server_id: int, directory: Path | str) -> str:
     return (
         f"Server {server_id} was removed from the cluster and cannot be used under this id again; "
         f"its data is still in {directory}. To run a server on this host, give it an id that was "
-        "never used, for example: memgraph_ha --server_id N --join (with an entry for N in the "
+        "never used, for example: rayft --server_id N --join (with an entry for N in the "
         "coordination file), and then ADD SERVER N AT 'host:rpc_port'."
     )
 

@@ -52,7 +52,7 @@ _NO_CHANGES = "Writing in read access mode is not allowed. Nothing was done."
 _NO_OTHER_SERVERS = (
     "This database runs inside a Python program (rayft.open), where it has one server. Nothing was "
     "done. To make it a cluster, close it and run: "
-    "memgraph_ha --durability_directory DIRECTORY --servers 3"
+    "rayft --durability_directory DIRECTORY --servers 3"
 )
 
 
@@ -60,7 +60,7 @@ def belongs_to_cluster(root: os.PathLike[str]) -> DirectoryRefused:
     """The error for a directory whose server must not run without its peers."""
     return DirectoryRefused(
         f"{root} belongs to a cluster of several servers, so rayft.open cannot serve it. Start it "
-        "with memgraph_ha or rayft.connect(directory=...). To work on a copy, make a backup there, "
+        "with `rayft` or rayft.connect(directory=...). To work on a copy, make a backup there, "
         "and restore that into an opened database."
     )
 

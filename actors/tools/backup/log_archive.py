@@ -1,4 +1,4 @@
-"""The archive of the log beside the backups: how ``memgraph_ha backup --every`` keeps it.
+"""The archive of the log beside the backups: how ``rayft backup --every`` keeps it.
 
 ``LogArchiver`` asks the cluster's leader for the committed entries behind those that it has, and
 adds them to the newest log file. That file is written anew each time, until it is large enough or a

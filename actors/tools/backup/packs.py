@@ -191,7 +191,7 @@ class Packs:
             text = (
                 f"its data belongs in {describe(FOLDER)}, and there is none. Copy the folder "
                 f"'{FOLDER}' along with a backup, or make one file that stands alone with "
-                "`memgraph_ha backup FILE --from BACKUP`"
+                "`rayft backup FILE --from BACKUP`"
             )
         return BackupRefused(f"{backup} is not complete: {text}")
 

@@ -1,4 +1,4 @@
-"""``memgraph_ha backup PLACE --every 6h --keep 14``: backups again and again, and which are kept.
+"""``rayft backup PLACE --every 6h --keep 14``: backups again and again, and which are kept.
 
 The schedule follows the names of the backups that are there. So a command that is started anew goes
 on where the last one was, and one that starts again and again does not push the old ones out. Old

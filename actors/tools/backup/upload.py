@@ -90,7 +90,7 @@ class Uploader:
         else:
             raise BackupRefused(
                 f"a server of this cluster runs an older version, which cannot take the blocks of "
-                f"{graph.backup}. Upgrade it, or restore a file that `memgraph_ha backup FILE "
+                f"{graph.backup}. Upgrade it, or restore a file that `rayft backup FILE "
                 "--from BACKUP` has made"
             )
 

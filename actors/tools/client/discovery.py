@@ -154,7 +154,7 @@ def find(address: str | None, auth: Any) -> tuple[Place, BoltConnection]:
     if found is None:
         raise NotReachable(
             "No Rayft database was found. Looked for: " + "; ".join(search.notes) + ". Start one "
-            "(memgraph_ha), or say where it is: rayft.connect('bolt://host:7687'), or "
+            "(run `rayft`), or say where it is: rayft.connect('bolt://host:7687'), or "
             f"{ADDRESS_VARIABLE}."
         )
     return found

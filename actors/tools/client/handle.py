@@ -452,7 +452,7 @@ class Database(GraphMethods, ServerMethods):
         return import_networkx(self._runner, graph, label, type, key)
 
     def import_files(self, *paths: str | os.PathLike[str], **options: Any) -> FileImportSummary:
-        """Import files and folders as ``memgraph_ha import`` does, but without asking.
+        """Import files and folders as ``rayft import`` does, but without asking.
 
         ::
 

@@ -52,7 +52,7 @@ _READ_ONLY = (
 _OTHER_PROCESS = (
     "This database runs inside process {process} (rayft.open), and other processes cannot reach "
     "it. Open it with shared=True, or call db.serve() before you {action}; processes on the same "
-    "host can then use the handle. For other hosts, serve the directory with memgraph_ha."
+    "host can then use the handle. For other hosts, serve the directory with `rayft`."
 )
 
 

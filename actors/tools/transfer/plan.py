@@ -178,7 +178,7 @@ def goes_on(cluster: ScriptDatabase, names: Sequence[str]) -> bool:
     if others := [files for name, files in cut_off.items() if name not in names]:
         raise FileProblem(
             f"an import was cut off: {'; '.join(others)}. Run its command again, or "
-            "memgraph_ha import --undo to delete what it imported, or --forget to keep that"
+            "rayft import --undo to delete what it imported, or --forget to keep that"
         )
     return bool(cut_off)
 
@@ -195,7 +195,7 @@ def import_rows(importer: Importer, sources: Sequence[Source]) -> Report:
             importer.forget()
             raise FileProblem(f"{error}. No rows were imported") from None
         raise ImportStopped(
-            f"{error}. The import stopped. Run the same command again to go on, or memgraph_ha "
+            f"{error}. The import stopped. Run the same command again to go on, or rayft "
             "import --undo to delete what was imported"
         ) from None
 
@@ -206,5 +206,5 @@ def _run_script(script: ScriptRunner, progress: Callable[..., None]) -> int:
     except ImportStopped as error:
         raise ImportStopped(
             f"{error}\nThe script stopped; what it has committed stays. Correct it and run the "
-            "same command again to go on, or memgraph_ha import --forget to give it up"
+            "same command again to go on, or rayft import --forget to give it up"
         ) from None

@@ -85,7 +85,7 @@ def _check_command(path: Path, statement: ScriptStatement) -> None:
     if statement.text.lower().split()[0] not in _IGNORED:
         raise FileProblem(
             f"{path}:{statement.line}: {statement.text.split()[0]} is a command of the shell. Run "
-            "this script with memgraph_ha shell -f"
+            "this script with rayft shell -f"
         )
 
 
@@ -153,7 +153,7 @@ class ScriptRunner:
     def _changed(self) -> FileProblem:
         return FileProblem(
             f"{self.path}: an earlier run has done {self._done} statements that are not at its "
-            "beginning any more. memgraph_ha import --forget lets it start anew"
+            "beginning any more. rayft import --forget lets it start anew"
         )
 
     def _count(self, statement: ScriptStatement) -> None:

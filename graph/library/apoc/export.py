@@ -50,7 +50,7 @@ def _run(
     if file or not (config.get("stream") or config.get("streamStatements")):
         raise ValueError(
             "the servers write no files. Pass null as the file and {stream: true}, and read the"
-            " column `data`; or use the command 'memgraph_ha export'."
+            " column `data`; or use the command 'rayft export'."
         )
     try:
         prepared = prepare_statement(call.execution.context, text or "", writes=False)

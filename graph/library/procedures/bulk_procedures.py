@@ -1,4 +1,4 @@
-"""``rayft.import.create``: many nodes and relationships at once, for ``memgraph_ha import``.
+"""``rayft.import.create``: many nodes and relationships at once, for ``rayft import``.
 
 They come as the bytes of a write set (``write_set_codec.py``), so columns stay columns from the
 files to the graph, and single rows stay rows. What is new there has no ids yet: nodes are numbered
@@ -219,7 +219,7 @@ BULK_PROCEDURES: Procedures = {
         (("rows", "any"),),
         (("first", "integer"),),
         compute=_create,
-        description="Creates the nodes and relationships that 'memgraph_ha import' has read.",
+        description="Creates the nodes and relationships that 'rayft import' has read.",
         writes=True,
     ),
     MERGE_ROWS: Procedure(
@@ -227,7 +227,7 @@ BULK_PROCEDURES: Procedures = {
         (("rows", "any"),),
         (("first", "integer"),),
         compute=_merge,
-        description="Creates and updates what 'memgraph_ha import' has read.",
+        description="Creates and updates what 'rayft import' has read.",
         writes=True,
     ),
 }

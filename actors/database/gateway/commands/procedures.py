@@ -146,7 +146,7 @@ async def _set_metadata(context: Context, data: dict[str, Any]) -> Rows:
     return []
 
 
-# What ``memgraph_ha follow`` sends to a standby.
+# What ``rayft follow`` sends to a standby.
 
 
 async def _follow_begin(context: Context, source: str, replace: bool) -> Rows:

@@ -142,7 +142,7 @@ class Erasure:
         while archiving.lost < archiving.awaited_index < index:
             if self._clock() > deadline:
                 raise GraphError(
-                    "it keeps the log until memgraph_ha backup has archived it, or for a day"
+                    "it keeps the log until rayft backup has archived it, or for a day"
                 )
             yield
 

@@ -48,7 +48,7 @@ HAND_OVER_SECONDS = 5.0
 # tried, for the first of these times at most; then for the second only those that are needed.
 HOLD_SECONDS, HOLD_SECONDS_MAX = 15.0, 3600.0
 _NAMED_MAX = 5
-_REMEDY = "Restore a backup of it (memgraph_ha restore --database NAME --replace), or drop it"
+_REMEDY = "Restore a backup of it (rayft restore --database NAME --replace), or drop it"
 
 
 class Repairer:

@@ -85,7 +85,7 @@ class ChangeStream:
         if source:
             raise GraphError(
                 f"This database follows the one at {source}, and takes no other writes. Write "
-                "there; or end the following with 'memgraph_ha follow --take-over'. Nothing was "
+                "there; or end the following with 'rayft follow --take-over'. Nothing was "
                 "done.",
                 code=READ_ONLY,
             )

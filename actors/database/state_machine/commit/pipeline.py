@@ -219,7 +219,7 @@ class Pipeline:
                 formats.require(formats.KEPT_TRIGGER_RUNS, in_force, "A trigger with metadata")
 
     def _admit(self, part: Part) -> None:
-        """Ask for the servers' memory first: an undone write leaves its values in shared heaps."""
+        """Refuse a part for which the servers have no room, or which not all of them can read."""
         self._room.admit(self.database, part.write_set, len(part.encoded))
         if self._replica.format < formats.NESTED_PROPERTIES and part.write_set.holds_nested():
             formats.require(formats.NESTED_PROPERTIES, self._replica.format, "Nested values")

@@ -1,4 +1,4 @@
-"""Files and folders into the database, by the importer of ``memgraph_ha import``.
+"""Files and folders into the database, by the importer of ``rayft import``.
 
 The command's flags are keyword arguments here, and the importer's messages are reworded to match.
 Nobody is asked: where the files leave something open, the error lists the arguments that decide it.
@@ -48,7 +48,7 @@ _DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
     "forget": False,
 }
 _RENAMED: Final = {"from": "start", "to": "end"}
-_FLAG: Final = re.compile(r"(?:memgraph_ha import )?(?<![^\s(])--([a-z][a-z-]*)")
+_FLAG: Final = re.compile(r"(?:rayft import )?(?<![^\s(])--([a-z][a-z-]*)")
 
 
 def import_files(

@@ -111,7 +111,7 @@ class CsvWriter:
         return [
             *notes,
             "some text would be a formula in a spreadsheet, or has a delimiter in a list. It was "
-            "marked with ' or \\, which memgraph_ha import undoes. Neo4j does not: use --raw for "
+            "marked with ' or \\, which rayft import undoes. Neo4j does not: use --raw for "
             "it",
         ]
 

@@ -1,4 +1,4 @@
-"""Commands about databases, and those that ``memgraph_ha backup`` and ``restore`` send.
+"""Commands about databases, and those that ``rayft backup`` and ``restore`` send.
 
 ::
 
@@ -126,7 +126,7 @@ def _drop(reader: CommandReader) -> Action:
     if with_aliases:
         reader.expect("ALIASES", "ALIAS")
     if reader.next_is("DUMP"):
-        reader.error("There is no DUMP DATA: keep a copy with memgraph_ha backup, and then drop it")
+        reader.error("There is no DUMP DATA: keep a copy with rayft backup, and then drop it")
     _ = reader.accept("DESTROY DATA") or reader.accept("FORCE")  # both are what always happens
     _skip_wait(reader)
     return DropDatabase(name, if_exists, with_aliases)
@@ -238,9 +238,7 @@ _ALTER: Final = (
     "LANGUAGE CYPHER 5 | 25, SET OPTION txLogEnrichment 'FULL', or REMOVE OPTION memoryLimit"
 )
 _CREATE_ALIAS: Final = "CREATE [OR REPLACE] ALIAS name [IF NOT EXISTS] FOR DATABASE target"
-_RESTORE: Final = (
-    "RESTORE DATABASE BEGIN, PART, END or CANCEL. `memgraph_ha restore FILE` does all of it"
-)
+_RESTORE: Final = "RESTORE DATABASE BEGIN, PART, END or CANCEL. `rayft restore FILE` does all of it"
 DATABASE_FORMS: Final = (
     Form("SHOW [ALL|DEFAULT|HOME] DATABASE|DATABASES", _show, "SHOW DATABASES [name] [YIELD ...]"),
     Form("CREATE DATABASE", _create, _CREATE),

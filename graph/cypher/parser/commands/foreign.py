@@ -92,8 +92,8 @@ FOREIGN_FORMS: Final = (
     ),
     *_spelled("STORAGE MODE IN_MEMORY_TRANSACTIONAL", "STORAGE MODE"),
     *_refused(
-        "Data directories are not copied while servers run. Write a backup with memgraph_ha backup "
-        "FILE, and read it with memgraph_ha restore FILE.",
+        "Data directories are not copied while servers run. Write a backup with rayft backup "
+        "FILE, and read it with rayft restore FILE.",
         "[LOCK|UNLOCK] DATA DIRECTORY",
         "RECOVER SNAPSHOT",
         "SHOW [NEXT] SNAPSHOT|SNAPSHOTS",
@@ -129,7 +129,7 @@ FOREIGN_FORMS: Final = (
         code=_UNSUPPORTED,
     ),
     *_refused(
-        "Settings are flags of memgraph_ha, and SHOW SETTINGS shows them.",
+        "Settings are flags of rayft, and SHOW SETTINGS shows them.",
         "SET|SHOW DATABASE SETTING|SETTINGS",
         "SET|RESET SESSION SETTING",
     ),

@@ -1,4 +1,4 @@
-"""``memgraph_ha status``: what a cluster can still lose, and which server may be stopped."""
+"""``rayft status``: what a cluster can still lose, and which server may be stopped."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``memgraph_ha start``: which server is this host's, and what is said if that cannot be told."""
+"""``rayft start``: which server is this host's, and what is said if that cannot be told."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ def test_help_is_that_of_the_command(
     command: Callable[[list[str]], int], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert command(["--help"]) == 0
-    assert capsys.readouterr().out.startswith(f"Usage: memgraph_ha {command.__name__} ")
+    assert capsys.readouterr().out.startswith(f"Usage: rayft {command.__name__} ")
 
 
 def test_start_needs_both_files(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,4 +1,4 @@
-"""``memgraph_ha check``: each disagreement of files and hosts is named."""
+"""``rayft check``: each disagreement of files and hosts is named."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def test_flags_of_the_start_command() -> None:
     commands = ("date", "~/bin/memgraph_ha start --at-boot --port=1 --durability-directory 'a b'")
     found = start_flags(replace(LAUNCH, start=commands), "cluster.yaml")
     assert found == {"port": "1", "durability_directory": "a b"}
-    with pytest.raises(RayftError, match="does not run memgraph_ha start"):
+    with pytest.raises(RayftError, match="does not run rayft start"):
         start_flags(LAUNCH, "cluster.yaml")
 
 

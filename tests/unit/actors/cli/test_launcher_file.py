@@ -1,4 +1,4 @@
-"""``memgraph_ha config``: a file that Ray takes, for hosts that can form a cluster."""
+"""``rayft config``: a file that Ray takes, for hosts that can form a cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What ``memgraph_ha`` says before anything is started."""
+"""What ``rayft`` says before anything is started."""
 
 from __future__ import annotations
 
@@ -30,8 +30,8 @@ def refused(capsys: pytest.CaptureFixture[str], *flags: str) -> tuple[int, str]:
 @pytest.mark.parametrize(
     ("word", "said"),
     [
-        ("server", "Did you mean memgraph_ha servers?"),
-        ("chekc", "memgraph_ha check?"),
+        ("server", "Did you mean rayft servers?"),
+        ("chekc", "rayft check?"),
         ("xyz", "--help"),
     ],
 )
@@ -195,7 +195,7 @@ def test_help_is_asked_for_in_the_usual_ways(word, capsys) -> None:
             main(form.format(word).split())
         assert end.value.code == 0
         printed.add(capsys.readouterr().out)
-    assert len(printed) == 1 and f"memgraph_ha {word}" in printed.pop()
+    assert len(printed) == 1 and f"rayft {word}" in printed.pop()
 
 
 def test_the_help_has_the_name_that_was_called_and_the_commands_first() -> None:
@@ -203,3 +203,12 @@ def test_the_help_has_the_name_that_was_called_and_the_commands_first() -> None:
     assert text.startswith("Usage: rayft ")
     parts = ["  shell ", "  recover ", "  --port ", "Flags for logins", "  --auth_enabled  "]
     assert sorted(parts, key=text.index) == parts
+
+
+@pytest.mark.parametrize("name", ["rayft", "memgraph_ha"])
+@pytest.mark.parametrize("words", ["--help", "--version", "chekc", "backup --help", "--servers 0"])
+def test_the_command_has_the_name_by_which_it_was_called(name, words, monkeypatch, capsys) -> None:
+    monkeypatch.setattr(sys, "argv", [f"/usr/bin/{name}"])
+    with pytest.raises(SystemExit):
+        main(words.split())
+    assert "".join(capsys.readouterr()).removeprefix("Usage: ").startswith(name)

@@ -179,7 +179,7 @@ def test_bad_files(
     if text is not None:
         (here / name).write_text(text)
     message = refusal(capsys, here, *arguments)
-    for part in [f"memgraph_ha: {name}", "To fix this, ", *parts]:
+    for part in [f"rayft: {name}", "To fix this, ", *parts]:
         assert part in message
 
 
@@ -395,11 +395,11 @@ def test_version(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as end:
         parse(["--version", "--port", "nonsense"])
     assert end.value.code == 0
-    assert capsys.readouterr().out.startswith("memgraph_ha of rayft ")
+    assert capsys.readouterr().out.startswith("rayft ")
 
 
 def test_arguments_of_the_process(here: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys, "argv", ["memgraph_ha", "--port", "8000"])
+    monkeypatch.setattr(sys, "argv", ["rayft", "--port", "8000"])
     assert parse().port == 8000
 
 

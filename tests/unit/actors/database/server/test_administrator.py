@@ -375,7 +375,7 @@ def test_a_server_that_does_not_come_is_not_added(cluster: Cluster) -> None:
     cluster.run(int(START_PATIENCE_SECONDS * 1000) + 200)
     reply = cluster.leader.replies[number]
     assert reply.status is Status.FAILED
-    assert b"memgraph_ha --server_id 4 --join" in reply.body
+    assert b"rayft --server_id 4 --join" in reply.body
     assert cluster.leader.core.membership.ids == (1, 2, 3)
     assert cluster.leader.administrator.wanted == {}
 

@@ -382,7 +382,7 @@ def test_nothing_there_is_said_with_what_to_do() -> None:
     with socket.socket() as silent:  # it does not listen
         silent.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{silent.getsockname()[1]}"
-        with pytest.raises(rayft.NotReachable, match=f"{address}: Connection refused.*memgraph_ha"):
+        with pytest.raises(rayft.NotReachable, match=f"{address}: Connection refused.*`rayft`"):
             rayft.connect(f"bolt://{address}")
         with pytest.raises(rayft.NotReachable, match="use one of bolt://"):
             rayft.connect(f"http://{address}")

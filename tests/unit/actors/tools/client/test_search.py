@@ -24,7 +24,7 @@ def waits(monkeypatch):
 
 
 def test_an_address_is_tried_once(waits):
-    with pytest.raises(NotReachable, match=r"db\.invalid:7687: timed out.*memgraph_ha"):
+    with pytest.raises(NotReachable, match=r"db\.invalid:7687: timed out.*`rayft`"):
         discovery.find("bolt://db.invalid:7687", None)
     assert waits == [discovery.TRY_SECONDS_MAX]
 

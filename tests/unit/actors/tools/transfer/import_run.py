@@ -1,4 +1,4 @@
-"""``memgraph_ha import`` as a user runs it, with a graph in this process in place of a cluster."""
+"""``rayft import`` as a user runs it, with a graph in this process in place of a cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``memgraph_ha import neo4j://...``, from another Rayft and from a real Neo4j.
+"""``rayft import neo4j://...``, from another Rayft and from a real Neo4j.
 
 The latter runs if the variable NEO4J has the Bolt address of an empty Neo4j without a login:
 
