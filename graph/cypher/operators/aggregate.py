@@ -21,6 +21,7 @@ from rayft.graph.cypher.operators.base import (
     by_bytes,
     slices,
 )
+from rayft.graph.cypher.operators.ordered_groups import node_order
 from rayft.graph.cypher.operators.rows import ProjectOperator
 from rayft.graph.cypher.operators.scans import NodeScanOperator
 from rayft.graph.cypher.runtime.budget import Budget
@@ -35,6 +36,8 @@ __all__ = ["AggregateColumn", "AggregationOperator", "DistinctOperator"]
 _ENTITIES_MAX, _ENTITY_BYTES = 1 << 20, 40
 # The keys of fewer rows are sooner read than their entities are told apart.
 _ENTITY_ROWS_MIN = 4_096
+# More groups are finished early where that is possible (``ordered_groups.py``).
+_HELD_GROUPS = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
@@ -47,7 +50,7 @@ class AggregateColumn:
 class AggregationOperator(Operator):
     """Aggregates its input to one row for each group; without keys, to exactly one."""
 
-    __slots__ = ("aggregates", "counted", "input", "inputs", "keys", "subject")
+    __slots__ = ("aggregates", "counted", "input", "inputs", "keys", "order", "subject")
 
     def __init__(
         self,
@@ -64,6 +67,7 @@ class AggregationOperator(Operator):
         # Aggregates of one property share the tuple of arguments; it is evaluated once a chunk.
         self.inputs = {id(column.arguments): column.arguments for column in aggregates}
         self.counted = _counted(input, keys, aggregates)
+        self.order = node_order(input, keys)
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         execution.budget.check()
@@ -73,48 +77,83 @@ class AggregationOperator(Operator):
             counted |= {column.name: Vector(Kind.INT, known[1]) for column in self.aggregates}
             yield from slices(Chunk(counted, len(known[1])), execution.chunk_rows)
             return
-        context, carried = execution.context, execution.carried
-        grouper = Grouper(len(self.keys) + len(carried), execution.budget)
-        count = grouper.group_count
-        if carried and not self.keys:
-            outer = execution.argument
-            _, count = grouper.assign([outer.columns[name] for name in carried], outer.length)
-        states = [column.aggregate.create_in(execution) for column in self.aggregates]
-        budget = execution.budget
-
-        def grouped(chunk: Chunk) -> IntArray:
-            keys = [key.evaluate(chunk, context) for _, key in self.keys]
-            keys.extend(chunk.columns[name] for name in carried)
-            return grouper.assign(keys, chunk.length)[0]
-
-        by_entity = None if carried or self.subject is None else _EntityGroups(self.subject, budget)
+        groups, order = _Groups(self, execution), self.order
         rows = self.input.stream(execution.in_bulk(self.bulk_keys))
+        last_node = -1
         for chunk in by_bytes(rows, self.keys_read, execution):
-            budget.check()
-            lent, holdings = budget.lent_bytes, budget.holdings
-            groups = grouped(chunk) if by_entity is None else by_entity.groups(chunk, grouped)
-            count = grouper.group_count
-            given = {
-                number: [argument.evaluate(chunk, context) for argument in arguments]
-                for number, arguments in self.inputs.items()
-            }
-            for column, state in zip(self.aggregates, states, strict=True):
-                column.aggregate.update(state, groups, count, given[id(column.arguments)])
-            budget.returned(budget.lent_bytes - lent, holdings)
-        if by_entity is not None:
-            by_entity.close()
+            if order is not None and groups.count > _HELD_GROUPS:
+                cut = order.first_row_after(chunk, last_node)
+                if cut < chunk.length:
+                    if cut:
+                        groups.add(chunk.slice(0, cut))
+                        chunk = chunk.slice(cut, chunk.length)
+                    key = order.unique_key(execution)
+                    if key is not None and all(map(order.are_unique, groups.grouper.pieces(key))):
+                        yield from groups.finish()
+                        groups = _Groups(self, execution)
+                    else:
+                        order = None
+            groups.add(chunk)
+            if order is not None:
+                last_node = chunk.columns[order.node].data.item(-1)
+        yield from groups.finish()
+
+
+class _Groups:
+    """Some groups of one run of an aggregation, with the states of its aggregates."""
+
+    __slots__ = ("_by_entity", "_execution", "_operator", "_states", "count", "grouper")
+
+    def __init__(self, operator: AggregationOperator, execution: Execution) -> None:
+        self._operator, self._execution = operator, execution
+        carried, budget, subject = execution.carried, execution.budget, operator.subject
+        self.grouper = Grouper(len(operator.keys) + len(carried), budget)
+        if carried and not operator.keys:
+            outer = execution.argument
+            self.grouper.assign([outer.columns[name] for name in carried], outer.length)
+        self.count = self.grouper.group_count
+        self._states = [column.aggregate.create_in(execution) for column in operator.aggregates]
+        self._by_entity = None if carried or subject is None else _EntityGroups(subject, budget)
+
+    def _grouped(self, chunk: Chunk) -> IntArray:
+        execution = self._execution
+        keys = [key.evaluate(chunk, execution.context) for _, key in self._operator.keys]
+        keys.extend(chunk.columns[name] for name in execution.carried)
+        return self.grouper.assign(keys, chunk.length)[0]
+
+    def add(self, chunk: Chunk) -> None:
+        operator, context, budget = self._operator, self._execution.context, self._execution.budget
+        budget.check()
+        lent, holdings = budget.lent_bytes, budget.holdings
+        if self._by_entity is None:
+            groups = self._grouped(chunk)
+        else:
+            groups = self._by_entity.groups(chunk, self._grouped)
+        self.count = count = self.grouper.group_count
+        given = {
+            number: [argument.evaluate(chunk, context) for argument in arguments]
+            for number, arguments in operator.inputs.items()
+        }
+        for column, state in zip(operator.aggregates, self._states, strict=True):
+            column.aggregate.update(state, groups, count, given[id(column.arguments)])
+        budget.returned(budget.lent_bytes - lent, holdings)
+
+    def finish(self) -> Iterator[Chunk]:
+        """Yield a row for each group, and give back their memory."""
+        operator, execution, count = self._operator, self._execution, self.count
+        if self._by_entity is not None:
+            self._by_entity.close()
         if not count:
             return
-        columns: dict[str, Vector] = {}
-        names = [name for name, _ in self.keys] + list(carried)
-        if names:
-            columns = dict(zip(names, grouper.key_columns(), strict=True))
-        for column, state in zip(self.aggregates, states, strict=True):
+        budget, states = execution.budget, self._states
+        names = [name for name, _ in operator.keys] + list(execution.carried)
+        columns = dict(zip(names, self.grouper.key_columns(), strict=True))
+        for column, state in zip(operator.aggregates, states, strict=True):
             columns[column.name] = column.aggregate.finish(state, count)
         held, holdings = sum([state.charged_bytes() for state in states]), budget.holdings
         yield from slices(Chunk(columns, count), execution.chunk_rows)
         budget.returned(held, holdings)
-        grouper.close()
+        self.grouper.close()
 
 
 class _EntityGroups:

@@ -88,6 +88,8 @@ class Execution:
     # While some walks are tried for each row of the argument: the relationships that its trails may
     # use, as ascending ``relationship * argument.length + row``.
     within: IntArray | None = None
+    # The counts of patterns whose rows ascend by their first output (``ordered_groups.py``).
+    ascending: set[Operator] = field(default_factory=set)
 
     def ids_of(self, scan: Operator, end: int) -> tuple[int, int | None]:
         """Where a scan begins, and the id before which it ends: all of ``end`` ids, or a part."""
@@ -140,6 +142,7 @@ class Execution:
             self.part,
             self.previous,
             self.within,
+            self.ascending,
         )
 
     def in_bulk(self, keys: tuple[str, ...] | None) -> Execution:

@@ -391,6 +391,10 @@ class Grouper:
             self._budget.release(self._charged)
             self._charged = 0
 
+    def pieces(self, key: int) -> Sequence[Vector]:
+        """The values of one key for all groups, in pieces."""
+        return self._pieces[key]
+
     def key_columns(self) -> list[Vector]:
         """For each key a vector of ``group_count`` values, the first seen of each group."""
         return [concat_values(pieces) for pieces in self._pieces]

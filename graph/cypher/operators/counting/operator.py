@@ -100,6 +100,7 @@ class CountMatchesOperator(Operator):
         plan = self.plan
         made = filter(None, [plan.weight, *(measure.name for measure in plan.measures)])
         names = (*self.kept, *plan.outputs, *made, *execution.carried)
+        execution.ascending.discard(self)
         for chunk in self.inner.stream(replace(execution, argument=rows)):
             yield Chunk({name: chunk.columns[name] for name in names}, chunk.length)
 
@@ -114,6 +115,7 @@ class CountMatchesOperator(Operator):
             yield from self._listed(execution, rows)
             return
         room, used_bytes = Room(budget), budget.used_bytes
+        execution.ascending.add(self)
         try:
             with room.scope():
                 for chunk in self._counted(execution, rows, axes, is_apart, room):

@@ -1,0 +1,78 @@
+"""Groups that are finished early are the same, in the same order, and need little memory."""
+
+from __future__ import annotations
+
+from functools import cache
+
+import pytest
+
+from rayft.graph.cypher.operators import aggregate
+from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
+from rayft.graph.cypher.operators.counting.room import CannotCountError
+from rayft.graph.engine import Engine, QueryLimits
+from rayft.graph.errors import LimitError
+from tests.differential.compare import always_counting
+from tests.unit.graph.engine.engine_support import Graph
+
+pytestmark = pytest.mark.usefixtures("operators_only")
+
+PEOPLE = 60
+PAIRS = "MATCH (a:P)-[:LIKES]->(:M)<-[:LIKES]-(b:P)"
+LISTED = "MATCH (a:P) WITH a WHERE a.k >= 0 MATCH (a)-[:LIKES]->(m)<-[l:LIKES]-(b)"
+
+
+@cache
+def _liking(people):
+    return Graph(
+        "CREATE CONSTRAINT FOR (p:P) REQUIRE p.id IS UNIQUE",
+        "CREATE CONSTRAINT FOR (p:P) REQUIRE p.mail IS UNIQUE",
+        "CREATE CONSTRAINT FOR (p:P) REQUIRE (p.k, p.id) IS UNIQUE",
+        "CREATE CONSTRAINT FOR (m:M) REQUIRE m.k IS UNIQUE",
+        "UNWIND range(0, 2) AS k CREATE (:M {k: k, id: k})",
+        f"UNWIND range(0, {people - 1}) AS i CREATE (:P {{id: i, k: i % 7, "
+        "mail: CASE WHEN i IN [20, 50] THEN null WHEN i % 2 = 0 THEN i ELSE 'm' + i END})",
+        "MATCH (m:M), (p:P) WHERE p.id % (m.k + 1) = 0 CREATE (p)-[:LIKES]->(m)",
+    )
+
+
+def _graph(people=PEOPLE, **limits):
+    graph = _liking(people).fork()
+    graph.engine, graph.limits = Engine(), QueryLimits(**limits)
+    return graph
+
+
+@pytest.mark.parametrize("counts", [True, False])
+@pytest.mark.parametrize(
+    "text",
+    [
+        f"{PAIRS} RETURN a.id, b.id, count(*)",
+        f"{PAIRS} WHERE a.id < b.id RETURN a, b.k, count(*)",
+        f"{PAIRS} RETURN a.mail, b.mail, count(*)",  # two lack it
+        f"{PAIRS} RETURN a.k, b.k, count(*)",  # not unique
+        f"{LISTED} RETURN a.id, m.k, collect(b.id), count(DISTINCT b.k), max(id(l))",
+        f"{LISTED} RETURN a.mail, count(l)",
+        "MATCH (a) RETURN a.id, count(*)",  # unique only among those with a label
+        "UNWIND [1, 2] AS twice MATCH (a:P) RETURN a.id, count(*)",
+        "UNWIND [1, 2] AS x CALL (x) { MATCH (a:P) RETURN a.id AS i, count(*) AS n } RETURN i, n",
+    ],
+)
+def test_groups_are_those_of_one_table(monkeypatch, text, counts):
+    def refuse(*_):
+        raise CannotCountError
+
+    if not counts:
+        monkeypatch.setattr(CountMatchesOperator, "_counted", refuse)
+    with always_counting():
+        expected = _graph(chunk_rows=37).run(text)
+        monkeypatch.setattr(aggregate, "_HELD_GROUPS", 3)
+        assert _graph(chunk_rows=37).run(text) == expected
+
+
+def test_pairs_of_nodes_need_no_room_for_all_groups(monkeypatch):
+    monkeypatch.setattr(aggregate, "_HELD_GROUPS", 500)
+    text = PAIRS + " RETURN a.{0} AS x, b.id AS y, count(*) AS n ORDER BY n DESC, x, y LIMIT 2"
+    graph = _graph(200, memory_bytes_max=1 << 20)
+    with always_counting():
+        assert graph.run(text.format("id")) == [(0, 6, 3), (0, 12, 3)]
+        with pytest.raises(LimitError, match="memory budget"):
+            graph.run(text.format("id + 0"))
