@@ -115,11 +115,11 @@ class Engine:
         Raises:
             CypherError: the text is wrong; the message shows where.
         """
-        with self._lock:
-            found = self._texts.get(text)
-            if found is not None:
-                self._texts.move_to_end(text)
-                return found
+        try:
+            self._texts.move_to_end(text)
+            return self._texts[text]
+        except KeyError:  # also if another thread has removed it just now
+            pass
         prepared = self._prepare(text)
         if len(text) <= _KEPT_CHARS_MAX:
             with self._lock:

@@ -41,7 +41,6 @@ from rayft.actors.database.execution.context import RequestContext, Stage
 from rayft.actors.database.execution.database import open_graph
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, no_room
-from rayft.actors.database.execution.results import Cursor
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.storage.backup_file import (
     LogPlace,
@@ -202,8 +201,8 @@ class Backups:
                         "to end, or ask another server."
                     )
                 self._open.add(rows)
-            cursor = Cursor(context, Result(("part",), rows, "r"), place.index)
-            cursor.transaction.stage = Stage.RUNNING
-            return executor.answer(cursor)
+            assert context.transaction is not None, "the dispatcher has opened it"
+            context.transaction.stage = Stage.RUNNING
+            return executor.answer(context, Result(("part",), rows, "r"), place.index)
         except Exception as error:
             return failure(context.request, error)

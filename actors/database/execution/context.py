@@ -12,6 +12,7 @@ from typing import Any, TypeVar
 from msgspec import Struct, field
 
 from rayft.actors.database.databases.positions import Position
+from rayft.actors.database.execution.binding import Bound
 from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
@@ -158,6 +159,7 @@ class RequestContext(Struct, eq=False):
     statement: Statement | None = None
     transaction: OpenTransaction | None = None
     prepared: Prepared | None = None
+    bound: Bound | None = None
     parameters: dict[str, Any] = field(default_factory=dict)
     # Continues a request that has waited for a view (``reading.py``), in any thread.
     on_view: Callable[[RequestContext, View], None] | None = None

@@ -51,7 +51,6 @@ from rayft.actors.database.storage.roots import ChangedRoots, Roots, StoredRoot,
 from rayft.actors.database.storage.uploaded_blocks import UPLOAD
 from rayft.bolt import status as codes
 from rayft.graph.branches.sharing import borrowed_index, unfilled_index
-from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import OFF, ChangeLog, LogSettings
@@ -122,8 +121,8 @@ class _Unreadable(Struct):
 class Database:
     """A server's graph with its head, committed view, locks and conflict log.
 
-    Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``,
-    ``engine`` and ``locks``, and look up ``conflicts`` and ``unique_keys``.
+    Only the state machine's thread changes it. Other threads use ``record``, ``leader_view``
+    and ``locks``, and look up ``conflicts`` and ``unique_keys``.
     """
 
     version = 0  # of the head
@@ -157,11 +156,6 @@ class Database:
     @property
     def name(self) -> str:
         return self.record.name
-
-    @property
-    def engine(self) -> Engine:
-        """The engine for the database's language and dialect. Databases share engines and plans."""
-        return self._databases.engines(self.record.language, self.record.dialect)
 
     @cached_property
     def stalls(self) -> Stalls:
@@ -469,8 +463,6 @@ class Databases:
 
     Only the state machine's thread changes it. Any thread may look up a database.
     """
-
-    engines: Callable[[int, str | None], Engine]  # ``Executor.set_functions`` sets it
 
     def __init__(self) -> None:
         self.cluster_id = ""  # empty until the log has named the cluster

@@ -12,7 +12,7 @@ a newer view (``isolation/refreshing.py``).
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from functools import cache, partial
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -22,6 +22,7 @@ from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.auth.users import Users
 from rayft.actors.database.databases.directory import Directory
 from rayft.actors.database.databases.positions import split_position
+from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.context import (
     UNBOUND,
     OpenTransaction,
@@ -30,7 +31,7 @@ from rayft.actors.database.execution.context import (
     Unanswered,
 )
 from rayft.actors.database.execution.database import Database, Databases, View
-from rayft.actors.database.execution.engine_factory import NewEngine, library_engine
+from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.failures import (
     failure,
     for_client,
@@ -39,14 +40,13 @@ from rayft.actors.database.execution.failures import (
 )
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.isolation.refreshing import Next, Refresher
+from rayft.actors.database.execution.isolation.sent_rows import SentRows
 from rayft.actors.database.execution.memory_pool import MemoryPool
-from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.open_transactions import OpenTransactions
 from rayft.actors.database.execution.projections import caller_of, check_catalog_access
 from rayft.actors.database.execution.query_log import QueryLog
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from rayft.actors.database.execution.results import Cursor, ReaderCursor
-from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.results import Cursor, ReaderCursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Replies, Scheduler, Trial
 from rayft.actors.database.past.states import Window
@@ -105,7 +105,8 @@ class Executor:
     ) -> None:
         self.runtime = runtime
         self.settings = settings
-        self.guard = Guard()
+        self.binder = Binder(runtime, settings, new_engine)
+        self.guard = self.binder.guard
         self.query_log = QueryLog(settings.slow_seconds, runtime.log_query, self.guard.name)
         self.transactions = OpenTransactions(send)
         self.memory = MemoryPool(
@@ -113,26 +114,15 @@ class Executor:
         )
         self.scheduler = Scheduler(run_short, runtime, self.reply_all)
         self.refresher = Refresher(self._start)
-        self._user_code: frozenset[str] = frozenset()  # the registered names, in lower case
         self.names_version = 0  # rises with each change of databases or users
         self._directory: Directory | None = None
         self._send = send
-        self._new_engine = new_engine
 
     def set_functions(self, databases: Databases, functions: Mapping[str, bytes]) -> None:
-        """Give the databases new engines. Prepared statements keep the functions that they have."""
-
-        @cache
-        def engine_for(language: int, dialect: str | None) -> Engine:
-            engine = library_engine(functions, self.settings, self.surroundings, self._new_engine)
-            # Under the default of 5, a query that names no version may use both.
-            engine.default_version = "" if language == 5 else str(language)
-            engine.memgraph = self.settings.is_memgraph(dialect)
-            return engine
-
-        self._user_code = frozenset(map(str.lower, functions))
-        engine_for(databases.directory.default.language, databases.directory.default.dialect)
-        databases.engines, self.databases = engine_for, databases
+        """Set the databases, and make new engines. Prepared statements keep their functions."""
+        self.databases = databases
+        self.binder.set_functions(functions)
+        self.binder.engine(databases.directory.default)  # so that no request waits for it
 
     def set_directory(self, directory: Directory) -> None:
         """Abort the transactions of the databases that a new directory has dropped or stopped."""
@@ -208,21 +198,20 @@ class Executor:
         Raises ``GraphError`` or ``BoltError``.
         """
         assert context.statement is not None, "only requests with a statement are prepared"
-        prepared = context.database.engine.prepare(context.statement.query)
-        for need, name in rights_for(prepared):
-            self.guard.authorize(context.request, context.database.record, need, name)
-            if context.transaction is not None:
-                context.transaction.rights.add((need, name))
-        if prepared.kind != "read":
-            writes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
-            if writes and context.transaction is not None and context.transaction.position:
+        record, transaction = context.database.record, context.transaction
+        prepared = self.binder.engine(record).prepare(context.statement.query)
+        bound = self.binder.bind(context.request, record, prepared)
+        if transaction is not None:
+            transaction.rights |= bound.rights
+        if bound.writes:
+            if transaction is not None and transaction.position:
                 raise past_is_read_only(context.database.name)
             check_catalog_access(prepared, context)
         if context.request.size > limits.SHORT_REQUEST_BYTES_MAX:
             context.parameters = self.memory.decode(context, self.parameters)
         else:
             context.parameters = self.parameters(context)
-        context.prepared = prepared
+        context.prepared, context.bound = prepared, bound
         return prepared
 
     @staticmethod
@@ -305,8 +294,7 @@ class Executor:
                 if result is None:
                     return context.reply(Status.DECLINED)
                 transaction.statements += 1
-                by_row = partial(self._by_row, context) if transaction.autocommit else None
-                return self.answer(Cursor(context, result, transaction.view.index, by_row))
+                return self.answer(context, result, transaction.view.index)
         except Exception as error:
             return _failed(context, error)
         finally:
@@ -337,7 +325,7 @@ class Executor:
         assert result is not None and transaction.view is not None, "a statement has run"
         sent = recording.keep(context.request.id)
         transaction.statements += 1
-        return self.answer(Cursor(context, result, transaction.view.index, None, sent))
+        return self.answer(context, result, transaction.view.index, sent)
 
     def refresh(self, context: RequestContext, then: Callable[[RequestContext], None]) -> None:
         """Move a transaction whose COMMIT has met a conflict to the newest state; call ``then``.
@@ -383,7 +371,12 @@ class Executor:
         assert view.ids is not None and isinstance(transaction.request, Begin), "a leader's view"
         serializable = transaction.request.serializable
         recording = transaction.recording = Recording(
-            database.engine, view.root, view.ids, query_limits, runtime, serializable
+            self.binder.engine(database.record),
+            view.root,
+            view.ids,
+            query_limits,
+            runtime,
+            serializable,
         )
         transaction.work, transaction.began = recording.work, recording.began
         return recording.work
@@ -400,7 +393,7 @@ class Executor:
         """Make a read-only transaction of the engine on ``root``."""
         runtime = self.runtime
         return Transaction(
-            database.engine,
+            self.binder.engine(database.record),
             root,
             None,
             now=now or runtime.now(),
@@ -476,7 +469,7 @@ class Executor:
         statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
         started = self.runtime.clock()
         outcome = run_batch(
-            database.engine,
+            self.binder.engine(database.record),
             database.head,
             database.ids,
             statements,
@@ -484,7 +477,7 @@ class Executor:
             limits_of=limits_of,
             restricted=restricted,
             partial=goes_on,
-            **self.surroundings(),
+            **self.runtime.surroundings(),
         )
         share = (self.runtime.clock() - started) / len(contexts)
         for context in contexts:
@@ -536,17 +529,35 @@ class Executor:
 
     def _is_outside(self, right: Right, name: str) -> bool:
         """Whether a call may have an effect outside of the graph."""
-        return right is Right.LOAD or name.removesuffix(FUNCTION_SUFFIX).lower() in self._user_code
-
-    def surroundings(self) -> dict[str, Any]:
-        """The time of day and the source of random numbers for a statement, as keywords."""
-        return {"now": self.runtime.now(), "random": self.runtime.rng}
+        called = name.removesuffix(FUNCTION_SUFFIX).lower()
+        return right is Right.LOAD or called in self.binder.user_code
 
     # ----------------------------------------------------------------- results
 
-    def answer(self, cursor: Cursor, bytes_max: int = limits.FIRST_REPLY_BYTES_MAX) -> Reply:
-        """Make the first reply of a result, and keep the cursor if rows are left."""
-        reply = cursor.first_reply(bytes_max, self.runtime.clock)
+    def answer(
+        self,
+        context: RequestContext,
+        result: Result,
+        index: int,
+        sent: SentRows | None = None,
+        bytes_max: int = limits.FIRST_REPLY_BYTES_MAX,
+    ) -> Reply:
+        """Make the first reply of a result as of ``index``, and keep a cursor if rows are left."""
+        transaction, statement, clock = context.transaction, context.statement, self.runtime.clock
+        assert transaction is not None and statement is not None, "it has run"
+        name, autocommit = transaction.database_name, transaction.autocommit
+        seconds = clock() - context.received
+        reply = whole_reply(
+            context.request.id, statement, result, name, index, seconds, autocommit=autocommit
+        )
+        if reply is not None:
+            if sent is not None:
+                sent.add_whole(reply.rows, reply.body)
+            return reply
+        is_read = autocommit and context.bound is not None and not context.bound.writes
+        by_row = partial(self._by_row, context) if is_read and transaction.view else None
+        cursor = Cursor(context, result, index, by_row, sent)
+        reply = cursor.first_reply(bytes_max, clock)
         if not cursor.finished:
             self.transactions.add_cursor(cursor)
         return reply
@@ -557,7 +568,7 @@ class Executor:
             context.result = result
             return context.reply(Status.DONE, index)
         try:
-            reply = self.answer(Cursor(context, result, index), limits.REPLY_BYTES_MAX)
+            reply = self.answer(context, result, index, None, limits.REPLY_BYTES_MAX)
         except Exception as error:
             return failure(context.request, rows_lost(for_client(error).message))
         reply.committed = reply.status is not Status.DONE

@@ -16,14 +16,14 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from functools import lru_cache
 from typing import Any, Final
 
 from msgspec import structs
 
 from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
+from rayft.actors.database.execution.binding import Bound
 from rayft.actors.database.execution.context import UNBOUND, RequestContext
-from rayft.actors.database.execution.database import Database, Databases
+from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Request, Run
@@ -33,8 +33,7 @@ from rayft.actors.database.storage.damage import DamageError
 from rayft.bolt import status as codes
 from rayft.graph.cypher.explain import outline
 from rayft.graph.cypher.index_advice import AdvisedIndex, advised_indexes
-from rayft.graph.cypher.masking import ALL_LITERALS, masked_text
-from rayft.graph.cypher.prepared import Prepared, Shape
+from rayft.graph.cypher.prepared import Shape
 from rayft.graph.cypher.syntax import Query
 from rayft.graph.storage.store import Root
 
@@ -51,9 +50,6 @@ LINES_PER_SECOND_MAX: Final = 50
 # A statement that runs this long may be scanning, and is worth the planning that advice takes.
 _EXAMINED_SECONDS: Final = 0.002
 _PLAN_CHARS_MAX: Final = 2_000
-_QUERY_CHARS_MAX: Final = 4_000
-# The engine keeps no plans of longer texts, so their masked form is not kept either.
-_KEPT_CHARS_MAX: Final = 16_384
 
 _STATEMENTS: Final = frozenset((Begin, Run, ReadPart))
 _DONE: Final = Status.DONE
@@ -118,7 +114,7 @@ class QueryLog:
         """Count the reply to a request in its statement's totals."""
         request, seconds = context.request, now - context.received
         if type(request) in _STATEMENTS and context.statement is not None:
-            query = _query_of(context.prepared)
+            query = "" if context.bound is None else context.bound.query
         elif type(request) is Commit:
             query = "COMMIT"
         else:
@@ -135,9 +131,9 @@ class QueryLog:
         elif reply.status in SUCCESSES or reply.status is Status.FAILED:  # others are sent again
             self._add(_Call(context, query), context, reply, now)
 
-    def totals_of(self, database: Database, prepared: Prepared) -> _Entry | None:
+    def totals_of(self, bound: Bound) -> _Entry | None:
         """A statement's totals, for whoever runs it without a request; None if it has none yet."""
-        return self._entries.get((database.record.number, _query_of(prepared)))
+        return self._entries.get((bound.record.number, bound.query))
 
     def sweep(self, now: float) -> None:
         """Finish the statements whose results were abandoned, and report dropped log lines."""
@@ -251,22 +247,6 @@ class QueryLog:
                 "advice": [str(index) for index in entry.indexes],
             }
         )
-
-
-def _query_of(prepared: Prepared | None) -> str:
-    """Return a statement's text with its literals masked, the same for all with one plan."""
-    if prepared is None:
-        return ""
-    text = prepared.shape.text or prepared.text
-    return _kept_masked(text) if len(text) <= _KEPT_CHARS_MAX else _masked(text)
-
-
-def _masked(text: str) -> str:
-    masked = masked_text(text, ALL_LITERALS)
-    return masked if len(masked) <= _QUERY_CHARS_MAX else masked[:_QUERY_CHARS_MAX] + " ..."
-
-
-_kept_masked = lru_cache(maxsize=TEXTS_MAX)(_masked)
 
 
 def _examine(entry: _Entry, shape: Shape, root: Root | None) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import lru_cache
 from typing import Any, NamedTuple
 
-from msgspec import Struct, structs
+from msgspec import structs
 
 from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of
@@ -18,6 +18,7 @@ from rayft.actors.database.execution.context import OpenTransaction, RequestCont
 from rayft.actors.database.execution.isolation.sent_rows import SentRows
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Statement
 from rayft.bolt.columns import encode_columns
 from rayft.bolt.framing import frame
 from rayft.bolt.hydration import unreadable
@@ -31,7 +32,7 @@ from rayft.graph.result import statistics_map
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
 
-__all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "ReaderCursor", "reply_without_rows"]
+__all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "ReaderCursor", "reply_without_rows", "whole_reply"]
 
 # Errors that a query meets at some row: the rows before it are results.
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
@@ -41,10 +42,10 @@ ENCODED_ROWS_MAX = 256
 ROWS_BEFORE_COLUMNS = 256
 # The most rows in one message of columns.
 COLUMNS_ROWS_MAX = 4_096
-# So many heads and summaries are kept, without their times. Bookmarks are soon outdated, and each
-# message that was made beside large work keeps several pages of memory from being returned.
-_CACHED_MESSAGES_MAX = 128
+# So many heads and summaries are kept, without their times and bookmarks.
+_CACHED_MESSAGES_MAX = 1_024
 _PACKED_MS = [pack(ms) for ms in range(128)]
+_T_LAST = pack("t_last")
 
 
 class Cursor:
@@ -76,6 +77,7 @@ class Cursor:
         self._dialect = DIALECTS[self._statement.dialect]
         self._started = context.received
         self._index = index
+        self._bookmark = index if context.transaction.autocommit else None
         self._by_row = by_row
         self._sent = sent
         self._count = self._position = 0  # of the rows in ``_columns``
@@ -129,7 +131,13 @@ class Cursor:
                 more = self._position < self._count
                 sent.has_more = more if more or self.finished else None
         status = Status.DONE if self.finished else Status.MORE if taken == rows else Status.PARTIAL
-        tail = _timed(self._summary(), clock() - self._started) if self.finished else b""
+        tail = b""
+        if self.finished:
+            statement, bookmark = self._statement, self._bookmark
+            summary = _summary(
+                self.result, statement, self._database, bookmark, self._has_rows, self._unreadable
+            )
+            tail = _timed(summary, clock() - self._started)
         return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
 
     def _advance(self, taken: int) -> bool:
@@ -182,24 +190,6 @@ class Cursor:
         self._by_columns = dialect.columns and self._given >= ROWS_BEFORE_COLUMNS
         return data
 
-    def _summary(self) -> bytes:
-        result, statement, plan = self.result, self._statement, self.result.plan
-        explained = plan is not None and not result.profiled  # it asked for no rows
-        rows = ROWS if self._has_rows else NO_ROWS if result.fields and not explained else OMITTED
-        notes = (*result.notifications, UNKNOWN_TYPE) if self._unreadable else result.notifications
-        summary = _Summary(
-            result.query_type,
-            self._database,
-            self._index if self.transaction.autocommit else None,
-            None if result.counters is None else structs.astuple(result.counters),
-            rows,
-            wanted(notes, statement.notifications) if notes else (),
-            statement.dialect,
-        )
-        if plan is None:
-            return _cached_summary(summary)
-        return _encode_summary(summary, {"profile" if result.profiled else "plan": plan})
-
 
 class ReaderCursor(NamedTuple):
     """A result that a reader has (``readers/``). ``pull`` passes a Pull or Discard on to it."""
@@ -209,15 +199,43 @@ class ReaderCursor(NamedTuple):
     pull: Callable[[RequestContext], None]
 
 
+def whole_reply(
+    request_id: int,
+    statement: Statement,
+    result: Result,
+    database: str,
+    index: int,
+    seconds: float,
+    *,
+    autocommit: bool,
+) -> Reply | None:
+    """The reply with all rows of a small result; None, with nothing taken, if it needs a cursor."""
+    held, rows, body = result.held, statement.rows, b""
+    if held is None or len(held) > 1 or not rows:
+        return None
+    count, columns = held[0] if held else (0, ())
+    if count > ENCODED_ROWS_MAX or 0 < rows < count:
+        return None
+    dialect, is_unreadable = DIALECTS[statement.dialect], False
+    if count:
+        body = encode_records(columns, count, dialect)
+        is_unreadable = unreadable(body, dialect)
+    head = _head(result.fields, statement.qid, database, statement.dialect)
+    bookmark = index if autocommit else None
+    tail = _summary(result, statement, database, bookmark, count > 0, is_unreadable)
+    head, tail = _timed(head, seconds), _timed(tail, seconds)
+    return Reply(request_id, Status.DONE, index, count, head, body, tail)
+
+
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
     """The reply for a write that was committed earlier, and whose rows are gone."""
     assert context.prepared is not None and context.statement is not None
     fields, dialect = context.prepared.fields, context.statement.dialect
     database, rows = context.database.name, NO_ROWS if fields else OMITTED
     reply = context.reply(Status.DONE, index)
-    summary = _Summary("w", database, index, None, rows, (), dialect)
+    summary = _encode_summary("w", database, None, rows, (), dialect, True, marks)
     reply.head = _timed(_head(fields, -1, database, dialect), 0)
-    reply.tail = _timed(_encode_summary(summary, marks), 0)
+    reply.tail = _timed(summary + _bookmarked(index), 0)
     return reply
 
 
@@ -241,31 +259,56 @@ def _head(fields: tuple[str, ...], qid: int, database: str, dialect: int) -> byt
     return success_prefix(metadata, "t_first", DIALECTS[dialect])
 
 
-class _Summary(Struct, frozen=True, gc=False):
-    """The contents of a result's summary without its time and plan, as the key of a cache."""
+def _summary(
+    result: Result,
+    statement: Statement,
+    database: str,
+    bookmark: int | None,
+    has_rows: bool,
+    is_unreadable: bool,
+) -> bytes:
+    """The summary of a result that was read to its end, up to its time."""
+    plan, notes = result.plan, result.notifications
+    explained = plan is not None and not result.profiled  # it asked for no rows
+    notes = (*notes, UNKNOWN_TYPE) if is_unreadable else notes
+    summary = (_cached_summary if plan is None else _encode_summary)(
+        result.query_type,
+        database,
+        None if result.counters is None else structs.astuple(result.counters),
+        ROWS if has_rows else NO_ROWS if result.fields and not explained else OMITTED,
+        wanted(notes, statement.notifications) if notes else (),
+        statement.dialect,
+        bookmark is not None,
+        None if plan is None else {"profile" if result.profiled else "plan": plan},
+    )
+    return summary if bookmark is None else summary + _bookmarked(bookmark)
 
-    query_type: str
-    database: str
-    bookmark: int | None
-    counts: tuple[int, ...] | None
-    rows: int  # as for ``bolt.notifications.ending``
-    notifications: tuple[Notification, ...]
-    dialect: int
+
+def _encode_summary(
+    query_type: str,
+    database: str,
+    counts: tuple[int, ...] | None,
+    rows: int,  # as for ``bolt.notifications.ending``
+    notifications: tuple[Notification, ...],
+    dialect: int,
+    has_bookmark: bool,
+    more: Any,
+) -> bytes:
+    """A summary up to the value of its bookmark if it has one, or else to that of its time."""
+    # Memgraph's C client reads has_more without looking whether it is there.
+    metadata: dict[str, Any] = {"type": query_type, "db": database, "has_more": False}
+    if counts is not None and any(counts):
+        metadata["stats"] = statistics_map(Counters(*counts))
+    metadata |= (more or {}) | ending(DIALECTS[dialect], rows, notifications)
+    if not has_bookmark:
+        return success_prefix(metadata, "t_last", DIALECTS[dialect])
+    whole = success_prefix(metadata | {"bookmark": None}, "t_last", DIALECTS[dialect])
+    return whole.removesuffix(pack(None) + _T_LAST)
 
 
-def _encode_summary(summary: _Summary, more: dict[str, Any] | None = None) -> bytes:
-    metadata: dict[str, Any] = {
-        "type": summary.query_type,
-        "db": summary.database,
-        "has_more": False,  # Memgraph's C client reads it without looking whether it is there
-    }
-    if summary.bookmark is not None:
-        metadata["bookmark"] = bookmark_of(summary.bookmark)
-    if summary.counts is not None and any(summary.counts):
-        metadata["stats"] = statistics_map(Counters(*summary.counts))
-    dialect = DIALECTS[summary.dialect]
-    metadata |= (more or {}) | ending(dialect, summary.rows, summary.notifications)
-    return success_prefix(metadata, "t_last", dialect)
+@lru_cache(maxsize=2)
+def _bookmarked(index: int) -> bytes:
+    return pack(bookmark_of(index)) + _T_LAST
 
 
 _cached_summary = lru_cache(maxsize=_CACHED_MESSAGES_MAX)(_encode_summary)

@@ -109,14 +109,16 @@ class Guard:
 
     def __init__(self) -> None:
         self.users = Users()
+        self.version = 0  # rises with each change of the users or the directory
         self._index = 0
         self._admitted = _Admitted(self.users)
 
     def set_users(self, users: Users, index: int, directory: Directory | None = None) -> None:
         """Replace the users and roles by those as of the log index ``index``."""
         if users is not self.users or directory is not self._admitted.directory:
-            self._admitted = _Admitted(users, directory)
-        self.users, self._index = users, index
+            self.users, self._admitted = users, _Admitted(users, directory)
+            self.version += 1
+        self._index = index
 
     # ----------------------------------------------------------------- checks
 

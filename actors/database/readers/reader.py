@@ -47,7 +47,6 @@ from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.database.storage.damage import UnderRepair
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.snapshots import SnapshotStore
-from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
 from rayft.graph.restricted.view import restricted
 
@@ -105,7 +104,6 @@ class Reader:
         self._due_index, self._due_at = 0, inf  # of the next entries to apply
         self._executor_index = -1  # as of which the executor has the users and functions
         self._functions: Mapping[str, bytes] | None = None
-        self._engines: Callable[[int, str | None], Engine]  # with those functions
         # The ids of the databases of earlier checkpoints that were in use at the last collection.
         self._old_ids: set[int] | None = set()  # None: a checkpoint was opened since
 
@@ -259,12 +257,7 @@ class Reader:
             if self._functions != replica.functions:
                 self._functions = replica.functions
                 executor.set_functions(replica.databases, replica.functions)
-                self._engines = replica.databases.engines
-        executor.databases, replica.databases.engines = replica.databases, self._engine_for
-
-    def _engine_for(self, language: int, dialect: str | None) -> Engine:
-        """The newest engine, also for the databases of earlier checkpoints. It keeps its plans."""
-        return self._engines(language, dialect)
+        executor.databases = replica.databases
 
     # ----------------------------------------------------------------- the log
 

@@ -29,7 +29,8 @@ def outcome_reply(executor: Executor, replica: Replica, context: RequestContext)
         return context.reply(Status.DONE, index)
     try:
         # No right is checked: the write is done, and its database may be gone by now.
-        prepared = context.prepared = context.database.engine.prepare(request.statement.query)
+        engine = executor.binder.engine(context.database.record)
+        prepared = context.prepared = engine.prepare(request.statement.query)
         if prepared.in_transactions:
             batches = replica.outcomes.batches(context.gateway, request.write)
             raise GraphError(

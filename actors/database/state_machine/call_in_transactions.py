@@ -26,7 +26,6 @@ from msgspec.structs import replace
 from rayft.actors.database.execution.context import RequestContext, Stage
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.failures import for_client
-from rayft.actors.database.execution.results import Cursor
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.statements.transaction_rows import transaction_name
@@ -49,7 +48,10 @@ class BatchedRun:
         self._root, self._index = view.root, view.index
         self._limits = executor.limits_of(context.transaction)
         self._statement = BatchedStatement(
-            context.prepared, context.parameters, limits=self._limits, **executor.surroundings()
+            context.prepared,
+            context.parameters,
+            limits=self._limits,
+            **executor.runtime.surroundings(),
         )
         self._go_on(lambda: None)
 
@@ -84,7 +86,7 @@ class BatchedRun:
                 statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
             result = statement.result()
             result.notifications = statement.notifications(self._root)
-            reply = executor.answer(Cursor(context, result, self._index))
+            reply = executor.answer(context, result, self._index)
         except Exception as error:
             shown = for_client(error)
             executor.fail(context, statement.ended(GraphError(shown.message, code=shown.code)))

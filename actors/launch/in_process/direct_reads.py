@@ -13,7 +13,7 @@ it fills are published by single assignments, and their locks guard only estimat
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple, NoReturn
+from typing import NamedTuple
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import RayftError
@@ -21,15 +21,17 @@ from rayft.actors.base.logs import OwnLog, use_own_log
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.server.assembly import Assembly
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters, encode_records
-from rayft.graph.engine import Prepared, QueryLimits
+from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
 
 __all__ = ["DIALECT", "DirectReads", "DirectResult"]
 
 DIALECT = DIALECTS[-1]  # the handle's: the newest
+_CLUSTER = Request()  # has the rights of the cluster itself
 
 
 class DirectResult(NamedTuple):
@@ -62,7 +64,8 @@ class DirectReads:
             view = database.leader_view  # it is replaced before a write is acknowledged
             if view is None or not database.is_available or bookmark > self._replica.applied_index:
                 return None
-            if (prepared := database.engine.small_read(text, view.root)) is None:
+            engine = self._executor.binder.engine(database.record)
+            if (prepared := engine.small_read(text, view.root)) is None:
                 return None
             values = parameters()
             if len(values) > limits.SHORT_REQUEST_BYTES_MAX:
@@ -80,17 +83,12 @@ class DirectReads:
     ) -> DirectResult | None:
         executor = self._executor
         settings, clock = executor.settings, executor.runtime.clock
-        if (totals := executor.query_log.totals_of(database, prepared)) is None:
+        bound = executor.binder.bind(_CLUSTER, database.record, prepared)
+        if (totals := executor.query_log.totals_of(bound)) is None:
             return None
         began = database.used_at = clock()
-        query_limits = QueryLimits(
-            clock=clock,
-            deadline_s=began + settings.seconds(ms),
-            memory_bytes_max=settings.bytes_max,
-            caller=_no_caller,
-        )
-        reader = executor.reader(database, view.root, query_limits)
-        result = reader.run_small(prepared, decode_parameters(values, DIALECT))
+        parameters, deadline = decode_parameters(values, DIALECT), began + settings.seconds(ms)
+        result = executor.binder.run_read(bound, prepared, view.root, parameters, deadline)
         if result is None or result.notifications or result.held is None:
             return None
         count, columns = result.held[0] if result.held else (0, [])
@@ -98,7 +96,3 @@ class DirectReads:
         seconds = clock() - began
         totals.add_small(count, seconds, 0.0)
         return DirectResult(prepared.fields, records, database.name, view.index, seconds)
-
-
-def _no_caller(owner: object) -> NoReturn:
-    raise GraphError("Only a transaction knows its user and its database.")

@@ -16,6 +16,7 @@ from actor_fakes import MemoryDisk
 from rayft.actors.base import formats, limits
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -73,6 +74,13 @@ class OneMachine:
         self.machine = StateMachine(replica, self.executor, self)
         self.database = replica.database
         self.dispatcher = Dispatcher(self.machine, lambda request: Reply(request.id, Status.DONE))
+
+    def configure(self, **settings: Any) -> None:
+        self.executor.settings = self.executor.binder.settings = QuerySettings(**settings)
+
+    @property
+    def engine(self) -> Engine:
+        return self.executor.binder.engine(self.database.record)
 
     def _run_reads(self, task: Task) -> None:
         if self.for_readers is None:

@@ -44,6 +44,10 @@ class SentRows(Struct):
         if len(self._records) > _KEPT_BYTES_MAX:
             self._hashed()
 
+    def add_whole(self, count: int, records: bytes) -> None:
+        self.is_open = self.has_more = False
+        self.add(count, records)
+
     def add_columns(self, count: int, columns: Sequence[Any]) -> None:
         self.is_comparable = self.is_comparable and self.count + count <= self.columns_max
         if self.is_comparable:

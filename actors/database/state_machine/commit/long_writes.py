@@ -302,13 +302,13 @@ class LongWrites:
             return root
         query_limits = executor.limits_of(transaction, partial(_is_to_stop, write, attempt))
         outcome = run_batch(
-            context.database.engine,
+            executor.binder.engine(context.database.record),
             root,
             context.database.ids,
             [(context.prepared, context.parameters)],
             limits=query_limits,
             partial=defers,
-            **executor.surroundings(),
+            **executor.runtime.surroundings(),
         )
         (result,) = outcome.results
         if isinstance(result, GraphError):

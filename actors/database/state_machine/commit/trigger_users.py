@@ -63,7 +63,8 @@ class TriggerUsers:
         try:
             owner = self.request_of(trigger.definition.owner)
             if owner.impersonated:
-                prepared = database.engine.prepare(body_of(trigger.definition).text)
+                engine = self._executor.binder.engine(database.record)
+                prepared = engine.prepare(body_of(trigger.definition).text)
                 self._executor.guard.check_rights(owner, database.record, rights_for(prepared))
         except CypherError:  # the run fails, whoever its user is
             return None

@@ -350,13 +350,13 @@ class Firer:
     ) -> WriteSet:
         database, body = context.database, body_of(fired.trigger.definition)
         query_limits = fired.query_limits
-        prepared = database.engine.prepare(body.text)
+        prepared = self._executor.binder.engine(database.record).prepare(body.text)
         assert query_limits.authorize is not None, "``_limits`` has set it"
         for need, name in rights_for(prepared):
             query_limits.authorize(need, name)  # type: ignore[arg-type]  # the guard takes both
-        surroundings = self._executor.surroundings()
+        surroundings = self._executor.runtime.surroundings()
         work = Transaction(
-            database.engine,
+            self._executor.binder.engine(database.record),
             root,
             database.ids,
             limits=query_limits,
@@ -487,15 +487,14 @@ class Firer:
 
     # ----------------------------------------------------------------- long writes
 
-    @staticmethod
-    def read_set(context: RequestContext, own: ReadSet) -> ReadSet:
+    def read_set(self, context: RequestContext, own: ReadSet) -> ReadSet:
         """The read set of a long write with its triggers. ``own`` is that of its statement.
 
         The events of a statement name entities that it has seen, and so add none to its read set,
         except for the far ends of detached relationships.
         """
         database, found = context.database, own
-        triggers = database.head.triggers
+        triggers, engine = database.head.triggers, self._executor.binder.engine(database.record)
         running = [each for each in triggers.active if not each.definition.after_commit]
         if context.trigger:
             running = [each for each in triggers.by_name.values() if each.name == context.trigger]
@@ -504,7 +503,7 @@ class Firer:
         knows_entities = bool(own.mentioned) and not (own.deletes or context.trigger)
         for trigger in running:
             with suppress(GraphError):  # then it fails before it reads anything
-                prepared = database.engine.prepare(body_of(trigger.definition).text)
+                prepared = engine.prepare(body_of(trigger.definition).text)
                 found = found.joined(read_set_of(prepared))
                 found.given |= not knows_entities
         return found

@@ -35,7 +35,7 @@ def machines() -> Machines:
         "UNWIND range(0, 19) AS i CREATE (:N {id: i, count: 0})",
     ):
         assert machines.done(machines.write(query)) == [Status.DONE]
-    machines.leader.database.engine.code_generation = policy.ALWAYS
+    machines.leader.engine.code_generation = policy.ALWAYS
     return machines
 
 
@@ -108,7 +108,7 @@ def test_both_lanes_give_the_same_replies(
     for wanted, status in statuses.items():
         replies = []
         for way in (policy.ALWAYS, policy.NEVER):
-            machines.leader.database.engine.code_generation = way
+            machines.leader.engine.code_generation = way
             request = machines.request(Autocommit, query, rows=wanted, dialect=dialect)
             reply = machines.leader.ask(request)
             replies.append((reply.status, reply.rows, reply.head, reply.body, reply.tail))
@@ -134,7 +134,7 @@ def test_small_transactions_copy_no_chunk_and_commit_as_one_entry(
 
 @pytest.mark.parametrize("way", [policy.ALWAYS, policy.NEVER])
 def test_clients_on_one_counter_queue_and_none_fails(machines: Machines, way: Any) -> None:
-    machines.leader.database.engine.code_generation = way
+    machines.leader.engine.code_generation = way
     begun = [begin(machines, INCREMENT) for _ in range(60)]
     assert transaction_of(machines, begun[-1]).stage is Stage.WAITING
     for count, request in enumerate(begun, 1):

@@ -38,7 +38,7 @@ class Bench(Machines):
         self.replies: dict[int, Reply] = {}
         self.do("CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
         self.do("UNWIND range(0, 9) AS i CREATE (:N {id: i, x: 0})")
-        self.leader.database.engine.code_generation = way
+        self.leader.engine.code_generation = way
 
     def answer(self, request: Request) -> Any:
         """The rows of a request, the last word of its error's code, or ``WAITS``."""

@@ -9,7 +9,6 @@ from machines import GATEWAY, Machines
 
 from rayft.actors.database.execution.context import Stage
 from rayft.actors.database.execution.failures import terminated
-from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.running_transactions import TOO_LATE, outcome
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import (
@@ -192,7 +191,7 @@ def test_unanswered_requests_are_forgotten(server: Server, leads: bool) -> None:
 
 
 def test_what_an_operator_allows(server: Server) -> None:
-    server.leader.executor.settings = QuerySettings(seconds_max=5.0, bytes_max=1 << 16)
+    server.leader.configure(seconds_max=5.0, bytes_max=1 << 16)
     collected = "UNWIND range(1, 100000) AS x WITH collect(x) AS xs RETURN size(xs)"
     read = server.send(Autocommit, collected, read_only=True)
     assert server.answer(read) == (Status.FAILED, codes.MEMORY_POOL_OUT_OF_MEMORY)

@@ -63,7 +63,7 @@ class Cluster(Machines):
     def __init__(self, allowed: bool = True) -> None:
         super().__init__(2)
         for server in self.servers.values():
-            server.executor.settings = QuerySettings(user_functions=allowed)
+            server.configure(user_functions=allowed)
         self.lead(1)
 
     def change(self, name: str, registration: bytes) -> Reply:
@@ -147,7 +147,7 @@ def test_a_procedure_reads_the_graph_and_gives_nodes() -> None:
 def test_registered_anew_and_forgotten() -> None:
     cluster = Cluster()
     cluster.register(treble, name="f")
-    before = cluster.leader.database.engine.prepare("RETURN f(1)")
+    before = cluster.leader.engine.prepare("RETURN f(1)")
     cluster.register(lambda x: x + 100, name="f")
     assert cluster.read("RETURN f(1)") == [[101]]
     assert before.shape.functions["f"].max_args == 1  # what was prepared keeps the old one
@@ -208,7 +208,7 @@ def test_without_the_operators_consent() -> None:
     reply = forbidden.register(treble)
     assert (reply.head.decode(), FORBIDDEN in reply.body.decode()) == (codes.FORBIDDEN, True)
     allowed.register(treble)
-    allowed.servers[2].executor.settings = QuerySettings()
+    allowed.servers[2].configure()
     allowed.register(treble, name="g")
     assert allowed.read("RETURN g(1)", 2) == (codes.FORBIDDEN, FORBIDDEN)
 
@@ -326,7 +326,7 @@ def test_functions_leave_the_servers_own_procedures_alone() -> None:
     )
     for functions in ({}, dict([make_registration(numbers, "numbers", ("a", "b"))])):
         server.executor.set_functions(server.machine.replica.databases, functions)
-        prepared = server.database.engine.prepare("CALL db.ping()")
+        prepared = server.engine.prepare("CALL db.ping()")
         transaction = server.executor.reader(server.database, Root.empty(), QueryLimits())
         assert transaction.run(prepared).rows() == [("mine",)]
 

@@ -95,7 +95,7 @@ def test_a_closed_database_is_freed_without_the_garbage_collector(
     cluster = LittleCluster(1, log_size_snapshot_threshold=1_000)
     cluster.ask(requests.ChangeDatabases, change=encode_change(CreateDatabase("one")))
     database = cluster.leader().machine.replica.databases.named("one")
-    database.engine.code_generation = ALWAYS
+    cluster.leader().machine.executor.binder.engine(database.record).code_generation = ALWAYS
     gc.disable()
     try:
         cluster.write("UNWIND range(1, 3) AS i CREATE ({x: rand()})", database="one")

@@ -49,7 +49,7 @@ def rows(machines: Machines, query: str, server_id: int = 0, **values: Any) -> l
     server = machines.servers[server_id] if server_id else machines.leader
     database = server.database
     transaction = server.executor.reader(database, database.view(), QueryLimits())
-    return [tuple(row) for row in transaction.run(database.engine.prepare(query), values).rows()]
+    return [tuple(row) for row in transaction.run(server.engine.prepare(query), values).rows()]
 
 
 def changes(machines: Machines, since: str, server_id: int = 0, selectors: Any = ()) -> list[Any]:

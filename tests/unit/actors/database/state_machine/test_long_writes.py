@@ -149,7 +149,7 @@ def test_a_write_that_outlasts_its_trial_makes_room_and_is_done_once() -> None:
 def test_a_step_on_many_rows_is_not_begun_on_the_head(monkeypatch: Any, query: str) -> None:
     bench, expected = Bench(), Bench(query).contents()
     monkeypatch.setattr(limits, "LONG_WRITE_ROWS_MIN", 2)
-    bench.leader.database.engine.code_generation = NEVER
+    bench.leader.engine.code_generation = NEVER
     request = bench.write(query)
     assert bench.status(request) is None
     bench.finish()

@@ -219,7 +219,8 @@ def test_system_has_no_graph(bench: Bench) -> None:
 
 def test_each_database_has_its_own_default_language(bench: Bench) -> None:
     bench.answer(bench.request(requests.SetLanguage, version=25, database="one"))
-    engines = [bench.servers[2].machine.replica.databases.named(n).engine for n in ("one", "two")]
+    executor = bench.servers[2].executor
+    engines = [executor.binder.engine(executor.databases.named(n).record) for n in ("one", "two")]
     assert [engine.default_version for engine in engines] == ["25", ""]
 
 

@@ -14,7 +14,6 @@ from machines import Machines
 from rayft.actors.base import formats, limits
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.isolation.recording import Recording
-from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Request
 from rayft.actors.database.server.event_loop import FromPeer
@@ -34,7 +33,7 @@ HOOK_FAILED = b"Neo.ClientError.Transaction.TransactionHookFailed"
 def rows_of(machine: Any, query: str) -> list[Any]:
     database = machine.replica.database
     reader = machine.executor.reader(database, database.view(), QueryLimits())
-    found = reader.run(database.engine.prepare(query)).rows()
+    found = reader.run(machine.executor.binder.engine(database.record).prepare(query)).rows()
     return [row[0] if len(row) == 1 else tuple(row) for row in found]
 
 
@@ -405,9 +404,7 @@ def test_an_error_after_the_commit_is_shown_and_stops_nothing(
 )
 def test_a_trigger_has_limits(phase: str, statement: str, reason: str) -> None:
     bench = Bench(trigger(phase, statement))
-    bench.leader.executor.settings = QuerySettings(
-        bytes_max=1 << 22 if reason == "longer" else 1 << 20
-    )
+    bench.leader.configure(bytes_max=1 << 22 if reason == "longer" else 1 << 20)
 
     def clock() -> float:
         bench.now += 0.1 * (reason == "longer")

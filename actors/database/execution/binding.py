@@ -1,0 +1,147 @@
+"""Binds statements: decides once what holds for a statement, a user and a database.
+
+A ``Bound`` is valid for one state of the users and the directory (``Guard.version``), and one
+record of its database. New functions make new engines, whose statements have other shapes. The
+schema is no part of it: a shape has a plan for each schema (``graph/cypher/prepared.py``).
+
+Nothing here needs a server. With the users, the directory and a root that no longer changes, any
+thread of any process can run a small read.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import cache, partial
+from typing import Any, NoReturn
+
+from msgspec import Struct, structs
+
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.execution.engine_factory import NewEngine, library_engine
+from rayft.actors.database.execution.needs import Demand, rights_for
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.rpc.requests import Request
+from rayft.graph.cypher.masking import ALL_LITERALS, masked_text
+from rayft.graph.cypher.prepared import Shape
+from rayft.graph.cypher.syntax import Mode
+from rayft.graph.engine import Engine, Prepared, QueryLimits, Result, Transaction
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.store import Root
+
+__all__ = ["Binder", "Bound"]
+
+# The cache is emptied at so many bindings, or at so many shapes, whose plans it keeps in memory.
+BINDINGS_MAX = 20_000
+SHAPES_MAX = 1_000
+# The engine keeps no plans of longer texts, so they are not kept here either.
+_KEPT_CHARS_MAX = 16_384
+_QUERY_CHARS_MAX = 4_000
+
+
+class Bound(Struct, frozen=True):
+    """A statement that a user may run in a database, whatever its literals and parameters are."""
+
+    version: int  # of the guard that has allowed it
+    record: DatabaseRecord
+    engine: Engine
+    rights: frozenset[Demand]  # that its text needs
+    writes: bool  # to the graph, the schema or the projections
+    limits: QueryLimits  # without a deadline
+    query: str  # with its literals masked, for the query log
+
+
+class Binder:
+    """Has the engines, and binds their statements. Thread-safe, and it takes no lock."""
+
+    def __init__(
+        self, runtime: Runtime, settings: QuerySettings, new_engine: NewEngine = Engine
+    ) -> None:
+        self.guard = Guard()
+        self._runtime = runtime
+        self.settings = settings
+        self._new_engine = new_engine
+        self.set_functions({})
+
+    def set_functions(self, functions: Mapping[str, bytes]) -> None:
+        """Make new engines. Statements that are prepared already keep their functions."""
+        settings, surroundings = self.settings, self._runtime.surroundings
+
+        @cache
+        def engine_for(language: int, dialect: str | None) -> Engine:
+            engine = library_engine(functions, settings, surroundings, self._new_engine)
+            # Under the default of 5, a query that names no version may use both.
+            engine.default_version = "" if language == 5 else str(language)
+            engine.memgraph = settings.is_memgraph(dialect)
+            return engine
+
+        self.user_code = frozenset(map(str.lower, functions))  # the registered names
+        self._engine_for = engine_for
+        self._bindings: dict[tuple[Any, ...], Bound] = {}
+        self._queries: dict[Shape, str] = {}
+
+    def engine(self, record: DatabaseRecord) -> Engine:
+        """The engine for a database's language and dialect. Databases share engines and plans."""
+        return self._engine_for(record.language, record.dialect)
+
+    def bind(self, request: Request, record: DatabaseRecord, prepared: Prepared) -> Bound:
+        """Check that a request's user may run a statement. Raises as the ``Guard`` does."""
+        shape, version = prepared.shape, self.guard.version
+        key = shape, record.number, request.login, request.token_user, request.impersonated
+        bound = self._bindings.get(key)
+        if bound is not None and bound.version == version and bound.record is record:
+            return bound
+        user = Request(login=key[2], token_user=key[3], impersonated=key[4])
+        rights, text = rights_for(prepared), shape.text or prepared.text
+        self.guard.check_rights(user, record, rights)
+        writes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
+        query, query_limits = self._queries.get(shape) or _masked(text), self.limits(user, record)
+        engine = self.engine(record)
+        bound = Bound(version, record, engine, frozenset(rights), writes, query_limits, query)
+        if len(self._bindings) >= BINDINGS_MAX or len(self._queries) > SHAPES_MAX:
+            self._bindings, self._queries = {}, {}
+        if len(text) <= _KEPT_CHARS_MAX:
+            self._bindings[key], self._queries[shape] = bound, query
+        return bound
+
+    def limits(self, user: Request, record: DatabaseRecord) -> QueryLimits:
+        """What the statements of a request's user may use in a database, apart from time."""
+        return QueryLimits(
+            clock=self._runtime.clock,
+            memory_bytes_max=self.settings.bytes_max,
+            authorize=partial(self.guard.authorize, user, record),
+            caller=_no_caller,
+            restrictions=self.guard.restrictions(user, record),
+            nested_properties=self.settings.allows_nested(record),
+        )
+
+    def run_read(
+        self,
+        bound: Bound,
+        prepared: Prepared,
+        root: Root,
+        parameters: Mapping[str, Any],
+        deadline: float,
+    ) -> Result | None:
+        """Run a read outside of any transaction. Returns None if it is not small, or fails."""
+        runtime, query_limits = self._runtime, structs.replace(bound.limits, deadline_s=deadline)
+        work = Transaction(
+            bound.engine,
+            root,
+            None,
+            now=runtime.now(),
+            random=runtime.rng,
+            read_only=True,
+            limits=query_limits,
+        )
+        return work.run_small(prepared, parameters)
+
+
+def _masked(text: str) -> str:
+    masked = masked_text(text, ALL_LITERALS)
+    return masked if len(masked) <= _QUERY_CHARS_MAX else masked[:_QUERY_CHARS_MAX] + " ..."
+
+
+def _no_caller(owner: object) -> NoReturn:
+    raise GraphError("Only a transaction knows its user and its database.")
