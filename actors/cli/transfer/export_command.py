@@ -27,8 +27,8 @@ from rayft.actors.tools.client.public_names import RayftError, Record, connect
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.export_files import (
     ENDINGS,
+    check_target,
     form_of,
-    is_taken,
     replacing,
     write_graph,
 )
@@ -57,7 +57,7 @@ def export(arguments: Sequence[str]) -> int:
     is_flag=True,
     help="CSV: leave text as it is that a spreadsheet would run as a formula.",
 )
-@click.option("--force", is_flag=True, help="Replace TARGET if it exists.")
+@click.option("--force", is_flag=True, help="Replace TARGET, if it is a file or an export.")
 @database_option
 def _export(
     target: Path,
@@ -132,8 +132,10 @@ def _new(target: Path, force: bool) -> Iterator[Path]:
     if str(target) == "-":
         yield target
         return
-    if is_taken(target) and not force:
-        raise Failed(f"{target} exists already; choose another name, or add --force")
+    try:
+        check_target(target, force, "add --force")
+    except OSError as error:
+        raise Failed(str(error)) from None
     try:
         with replacing(target) as new:
             yield new

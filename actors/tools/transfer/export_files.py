@@ -14,10 +14,10 @@ from rayft.actors.tools.transfer.entities import GraphWriter
 from rayft.actors.tools.transfer.exporter import GraphReader
 from rayft.actors.tools.transfer.graphml import GraphMLWriter
 from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
-from rayft.actors.tools.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter
+from rayft.actors.tools.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter, is_export_file
 from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
 
-__all__ = ["ENDINGS", "form_of", "is_taken", "replacing", "write_graph"]
+__all__ = ["ENDINGS", "check_target", "form_of", "replacing", "write_graph"]
 
 ENDINGS: Final = {
     ".csv": "csv",
@@ -37,9 +37,23 @@ def form_of(target: Path) -> str | None:
     return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
 
 
-def is_taken(target: Path) -> bool:
-    """Whether an export to ``target`` would replace a file, or a folder that is not empty."""
-    return any(target.iterdir()) if target.is_dir() else target.exists()
+def check_target(target: Path, replace: bool, way_to_replace: str) -> None:
+    """Refuse a target that an export must not take the place of.
+
+    Raises ``FileNotFoundError`` if its folder is missing. Raises ``FileExistsError`` for a folder
+    with other files than an export's, and without ``replace`` for anything but an empty folder.
+    """
+    if not target.parent.is_dir():
+        raise FileNotFoundError(f"the folder {target.parent} does not exist")
+    if target.is_dir():  # it is removed, with all that it holds
+        if target.samefile("."):
+            raise FileExistsError(f"{target} is the working directory; name a folder in it")
+        if other := next((one for one in target.iterdir() if not is_export_file(one)), None):
+            raise FileExistsError(
+                f"{target} has files that are no export, such as {other.name}; choose another name"
+            )
+    if not replace and (any(target.iterdir()) if target.is_dir() else target.exists()):
+        raise FileExistsError(f"{target} exists already; choose another name, or {way_to_replace}")
 
 
 def write_graph(

@@ -16,14 +16,13 @@ from rayft.actors.tools.data_frames.frame import FrameError
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.export_files import (
     ENDINGS,
+    check_target,
     form_of,
-    is_taken,
     replacing,
     write_graph,
 )
 from rayft.actors.tools.transfer.exporter import GraphReader
 from rayft.actors.tools.transfer.row_files import write_rows
-from rayft.actors.tools.transfer.tables.csv_writer import is_export_file
 
 __all__ = ["export"]
 
@@ -43,7 +42,7 @@ def export(
     if form is None or form not in ENDINGS.values():
         forms = ", ".join(sorted(set(ENDINGS.values())))
         raise ValueError(f"the file's ending, or the argument format, must be one of {forms}")
-    _check_target(target, replace)
+    check_target(target, replace, "pass replace=True")
     try:
         with (
             replacing(target) as new,
@@ -61,17 +60,3 @@ def export(
     if notes:
         warnings.warn("\n".join(notes), stacklevel=3)
     return {"nodes": reader.nodes, "relationships": reader.relationships}
-
-
-def _check_target(target: Path, replace: bool) -> None:
-    if not target.parent.is_dir():
-        raise FileNotFoundError(f"the folder {target.parent} does not exist")
-    if target.is_dir():  # it is removed, with all that it holds
-        if target.samefile("."):
-            raise FileExistsError(f"{target} is the working directory; name a folder in it")
-        if other := next((one for one in target.iterdir() if not is_export_file(one)), None):
-            raise FileExistsError(
-                f"{target} has files that are no export, such as {other.name}; choose another name"
-            )
-    if is_taken(target) and not replace:
-        raise FileExistsError(f"{target} exists already; choose another name, or pass replace=True")

@@ -26,3 +26,17 @@ def test_values_of_all_kinds(tmp_path, form) -> None:
         assert write_rows(expected, form, keys, records, raw=False) == 1
         assert export([str(ours), "--force", "--query", "CREATE ()", "-a", db.serve()]) == 1
     assert ours.read_bytes() == expected.read_bytes()
+
+
+def test_force_replaces_an_export_but_no_folder_of_the_user(tmp_path, monkeypatch, capsys) -> None:
+    monkeypatch.chdir(tmp_path)
+    with rayft.open() as db:
+        db.query("CREATE (:A)")
+        forced = ["--force", "-a", db.serve()]
+        assert [export(["graph", *forced]) for _ in range(2)] == [0, 0]
+        (own := tmp_path / "graph" / "customers.csv").write_text("mine")
+        refusals = {"graph": "such as customers.csv", ".": "working", "no/graph": "does not exist"}
+        for target, reason in refusals.items():
+            assert export([target, *forced]) == 1
+            assert reason in capsys.readouterr().err
+    assert own.read_text() == "mine"
