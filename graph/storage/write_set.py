@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import filterfalse
 from operator import is_not
 from typing import Any, NamedTuple
 
@@ -31,7 +32,7 @@ from rayft.graph.limits import (
     WRITE_SET_OPERATIONS_MAX,
 )
 from rayft.graph.storage.base.distinct import distinct, without
-from rayft.graph.storage.base.keys import NESTED_REMEDY, is_nested, property_value
+from rayft.graph.storage.base.keys import NESTED_REMEDY, is_nested, property_value, utf8_bytes
 from rayft.graph.storage.base.nested_values import is_path
 from rayft.graph.storage.base.property_types import MAP
 from rayft.graph.storage.entity_changes import (
@@ -595,7 +596,7 @@ def checked_values(properties: Mapping[str, Any], nested: bool = False) -> dict[
     """Validate properties, and return them in stored form. Lists are copied."""
     checked = {}
     for key, value in properties.items():
-        if not 0 < len(key) <= _SHORT_NAME:
+        if not (0 < len(key) <= _SHORT_NAME and key.isascii()):
             _check_name(key)
         checked[key] = property_value(list(value) if type(value) is list else value, nested)
     return checked
@@ -619,8 +620,10 @@ def _checked(properties: dict[str, Vector], rows: int, nested: bool) -> dict[str
         if kind is Kind.OBJECT or kind is Kind.STRING:
             given = vector.data.tolist()
             if kind is Kind.STRING:
-                longest = max(map(len, filter(None, given)), default=0)
-                if longest <= VALUE_BYTES_MAX // 4:  # a character has at most four bytes
+                texts = list(filter(None, given))
+                if max(map(len, texts), default=0) <= VALUE_BYTES_MAX // 4:  # of 4 bytes at most
+                    for text in filterfalse(str.isascii, texts):
+                        utf8_bytes(text)
                     continue
             kept = _kept(given, nested)
             if any(map(is_not, kept, given)):
@@ -644,7 +647,7 @@ def _check_name(name: str) -> None:
             "'' is not a valid name for a label, type, key or schema object; it must not be empty",
             code="Neo.ClientError.Schema.TokenNameError",
         )
-    if len(name) > _SHORT_NAME and len(name.encode("utf-8", "surrogatepass")) > NAME_BYTES_MAX:
+    if (len(name) if name.isascii() else utf8_bytes(name)) > NAME_BYTES_MAX:
         raise LimitError(
             f"a label, type, key or schema name may have {NAME_BYTES_MAX} bytes, not "
             f"{len(name)} characters",

@@ -40,6 +40,7 @@ __all__ = [
     "is_nested",
     "key_of",
     "property_value",
+    "utf8_bytes",
 ]
 
 Key = Hashable
@@ -113,15 +114,11 @@ def property_value(value: Any, nested: bool = False) -> Any:
 
     Raises ``CypherTypeError`` for graph entities and, unless ``nested``, for maps and for lists
     that hold lists, nulls or several types. Raises ``CypherArgumentError`` for an integer beyond 64
-    bits, and ``LimitError`` for what is too large.
+    bits or a lone surrogate, and ``LimitError`` for what is too large.
     """
     kind = type(value)
     if kind is str:
-        # A character has at most four bytes; only a long text is encoded to be measured.
-        if len(value) > VALUE_BYTES_MAX // 4 and (
-            len(value) > VALUE_BYTES_MAX
-            or len(value.encode("utf-8", "surrogatepass")) > VALUE_BYTES_MAX
-        ):
+        if (len(value) if value.isascii() else utf8_bytes(value)) > VALUE_BYTES_MAX:
             raise _too_large(f"a string of {len(value)} characters")
     elif kind is int:
         if not INT64_MIN <= value <= INT64_MAX:
@@ -142,6 +139,21 @@ def property_value(value: Any, nested: bool = False) -> Any:
     else:
         raise _not_storable(f"a value of type {type(value).__name__}")
     return value
+
+
+def utf8_bytes(text: str) -> int:
+    """The size of a text that is to be stored. Raises ``CypherArgumentError`` if it is no Unicode.
+
+    Bolt cannot send half of a surrogate pair, so no client could read it. Stored data may have one.
+    """
+    try:
+        return len(text.encode())
+    except UnicodeEncodeError as error:
+        near = text[max(0, error.start - 20) : error.end][:30]
+        raise CypherArgumentError(
+            f"the string {near!a} has half of a surrogate pair, which is no Unicode and cannot be "
+            "stored. Remove it, or decode the text with the right encoding"
+        ) from None
 
 
 def is_nested(value: Any) -> bool:
@@ -170,8 +182,7 @@ class _NestedCopy:
             self._enter(len(value), level)
             return [self.of(member, level + 1) for member in value]
         if isinstance(value, str):
-            is_ascii = value.isascii()
-            self.size_bytes += len(value if is_ascii else value.encode("utf-8", "surrogatepass"))
+            self.size_bytes += len(value) if value.isascii() else utf8_bytes(value)
         elif isinstance(value, (bytes, bytearray, NumberVector)):
             self.size_bytes += len(getattr(value, "data", value))
         if self.size_bytes > VALUE_BYTES_MAX:

@@ -31,6 +31,7 @@ OFFSET = timezone(timedelta(hours=1, minutes=30))
 NEW_YORK = pytz.timezone("America/New_York")
 # Logs and snapshots of older releases have such lists.
 OLD_LIST = [1, 2.0, "three", True, b"4"]
+OLD_TEXT = "\ud800"  # and lone surrogates, which are Python strings, but no Unicode
 VALUES: list[Any] = [
     None,
     True,
@@ -44,7 +45,7 @@ VALUES: list[Any] = [
     float("inf"),
     "",
     "\N{SNOWMAN} \N{GRINNING FACE}",
-    "\ud800",  # a lone surrogate is a Python string, if not one of Unicode
+    OLD_TEXT,
     b"",
     b"\x00\xff",
     [],
@@ -78,7 +79,7 @@ VALUES: list[Any] = [
 
 @pytest.mark.parametrize("value", VALUES, ids=repr)
 def test_a_value_comes_back_as_it_was(value: Any) -> None:
-    if value is not OLD_LIST:
+    if value is not OLD_LIST and value is not OLD_TEXT:
         property_value(value)
     back = decode_value(encode_value(value))
     # The package's own == knows no offsets with seconds; keys do.

@@ -392,3 +392,22 @@ def test_the_example_of_the_manual(db: rayft.Database, monkeypatch: pytest.Monke
     exec(example, {})
     assert values(db, "MATCH (a)-[:FOLLOWS]->(b) RETURN a.initial + b.initial") == ["AB"]
     assert values(db, "MATCH (:Member)-[r:KNOWS]->() RETURN count(r)") == [78]
+
+
+HALF = "a\ud83d"  # of a surrogate pair
+
+
+@pytest.mark.parametrize("row", [{"text": HALF}, {"texts": ["b", HALF]}, {HALF: 1}], ids=ascii)
+@pytest.mark.parametrize("count", [1, 600])
+def test_a_lone_surrogate_is_not_imported(db: rayft.Database, row: dict, count: int) -> None:
+    with pytest.raises(rayft.FrameError, match="half of a surrogate pair"):
+        db.import_nodes([{"id": number, **row} for number in range(count)], "A")
+    assert db.query("MATCH (n) RETURN n").all() == []
+
+
+@pytest.mark.parametrize("write", ["({text: half})", "({texts: [half]})", "(:$(half))"])
+@pytest.mark.parametrize("count", [1, 600])
+def test_no_statement_stores_a_lone_surrogate(db: rayft.Database, write: str, count: int) -> None:
+    query = f"UNWIND apoc.convert.fromJsonList($json) AS half CREATE {write}"
+    with pytest.raises(rayft.QueryError, match="half of a surrogate pair"):
+        db.query(query, json=json.dumps([HALF] * count))
