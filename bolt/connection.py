@@ -162,14 +162,13 @@ class ServerConnection:
         if self._protocol is None:
             self._opening += data
             data = self._open()
-        for body in self._deframer.receive(data):
-            self._queue.append(body)
-            self._queued_bytes += len(body) + QUEUED_MESSAGE_OVERHEAD_BYTES
-            if body == RESET_BYTES:
-                self._resets += 1
+        bodies = self._deframer.receive(data)
+        self._queue += bodies
+        self._queued_bytes += sum(map(len, bodies), len(bodies) * QUEUED_MESSAGE_OVERHEAD_BYTES)
         if self._deframer.failure is not None:
             self._violation = self._deframer.failure
-        if self._resets:
+        if RESET_BYTES in bodies:
+            self._resets += bodies.count(RESET_BYTES)
             self._interrupt()
 
     def _open(self) -> bytes:
@@ -227,13 +226,13 @@ class ServerConnection:
         """
         if self._in_flight is not None:
             return PAUSED
+        if self._queue and self._greeting is None:
+            return self._dispatch()
         if self._state is _DEFUNCT:
             return ConnectionClosed(self._clean)
         if self._greeting is not None:
             self._in_flight = self._greeting
             return self._greeting
-        if self._queue:
-            return self._dispatch()
         if self._violation is not None:
             raise self._defunct(self._violation)
         if self._ended:
@@ -371,6 +370,19 @@ class ServerConnection:
             self._interrupt()
         return data
 
+    def result_written(self) -> None:
+        """Say that a RUN and the PULL behind it are answered, with a result that has no more rows.
+
+        No result is opened, so the state stays. Raises ``LocalProtocolError`` unless a RUN is
+        waiting for its answer, and ``peek`` shows a PULL.
+        """
+        run, queue = self._in_flight, self._queue
+        if type(run) is not Run or self._resets or not queue or queue[0][1:2] != _PULL_TAG:
+            raise LocalProtocolError("a whole result answers a RUN and the PULL behind it only")
+        self._queued_bytes -= len(queue.popleft()) + QUEUED_MESSAGE_OVERHEAD_BYTES
+        self._last_qid = run.qid
+        self._in_flight = self._row = None
+
     def keep_alive(self) -> bytes:
         """An empty chunk, which says no more than that somebody is there; nothing if none is due.
 
@@ -492,7 +504,7 @@ _OF_TRANSACTIONS = (Run, Pull, Begin, Commit, Discard)
 _IN_TRANSACTION = (States.TX_READY, States.TX_STREAMING)
 _AT_REST = (States.READY, States.TX_READY)
 _DEFUNCT = States.DEFUNCT  # members of an enumeration are slow to look up
-_RUN_TAG = bytes((RequestTag.RUN,))
+_RUN_TAG, _PULL_TAG = bytes((RequestTag.RUN,)), bytes((RequestTag.PULL,))
 _NEVER_IGNORED = frozenset({RequestTag.HELLO, RequestTag.RESET, RequestTag.GOODBYE})
 
 

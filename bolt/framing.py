@@ -12,12 +12,15 @@ Source: https://neo4j.com/docs/bolt/current/bolt/message/#chunking.
 
 from __future__ import annotations
 
+from struct import Struct
+
 from rayft.bolt.errors import RemoteProtocolError
 
 __all__ = ["CHUNK_BYTES_MAX", "Deframer", "frame"]
 
 CHUNK_BYTES_MAX = 0xFFFF
 _END = b"\x00\x00"
+_read_size = Struct(">H").unpack_from
 
 
 def frame(message: bytes) -> bytes:
@@ -69,24 +72,23 @@ class Deframer:
             data = bytes(self._buffer)
             self._buffer.clear()
         partial, at, end = self._message, 0, len(data)
-        data = bytes(data)
-        while end - at >= 2:
-            size = data[at] << 8 | data[at + 1]
-            stop = at + 2 + size
-            if len(partial) + size > self.message_bytes_max:
+        data, may_exceed = bytes(data), self.message_bytes_max < CHUNK_BYTES_MAX
+        while (start := at + 2) <= end:
+            (size,) = _read_size(data, at)
+            stop = start + size
+            if (may_exceed or partial) and len(partial) + size > self.message_bytes_max:
                 self._fail(len(partial) + size)
                 return messages
-            if stop > end:
-                break
-            if not size:
-                if partial:
-                    messages.append(bytes(partial))
-                    partial.clear()
-            elif not partial and data[stop : stop + 2] == _END:  # a message of one chunk
-                messages.append(data[at + 2 : stop])
+            if size and not partial and data.startswith(_END, stop):  # a message of one chunk
+                messages.append(data[start:stop])
                 stop += 2
-            else:
-                partial += memoryview(data)[at + 2 : stop]
+            elif stop > end:
+                break
+            elif size:
+                partial += memoryview(data)[start:stop]
+            elif partial:
+                messages.append(bytes(partial))
+                partial.clear()
             at = stop
         if at < end:
             self._buffer += memoryview(data)[at:]

@@ -340,6 +340,7 @@ _KINDS: dict[str, tuple[type, str]] = {
     "tx_metadata": (dict, "a map"),
     "tx_timeout": (int, "a whole number of milliseconds"),
 }
+_STRING_OR_NULL = frozenset((str, type(None)))
 _RUN_BEGINS = bytes((0xB3, RequestTag.RUN))  # a structure of three fields
 
 
@@ -370,7 +371,8 @@ def decode_request(body: bytes, protocol: Protocol, limits: Limits) -> Request:
     if small and (known := _SMALL.get(body)):
         return known
     if body.startswith(_RUN_BEGINS) and (fields := unpack_run(body, limits)):
-        return _run(fields, protocol)
+        query, parameters, extra = fields
+        return Run(query, parameters, _settings(extra, Run.tag) if extra else extra)
     tag = request_tag(body, protocol)
     raw_field = _PARAMETERS if tag is RequestTag.RUN else -1
     _, fields = unpack_message(body, limits, raw_field)
@@ -390,7 +392,7 @@ def _run(fields: list[Any], _protocol: Protocol) -> Run:
         raise _fields(tag, "a query that is a string")
     if not (0xA0 <= parameters[0] < 0xB0 or 0xD8 <= parameters[0] <= 0xDA):
         raise _fields(tag, "parameters that are a map")
-    return Run(query, parameters, extra if extra == {} else _settings(extra, tag))
+    return Run(query, parameters, _settings(extra, tag))
 
 
 def _fields(tag: RequestTag, expected: str) -> RequestError:
@@ -424,9 +426,9 @@ def _settings(value: Any, tag: RequestTag) -> dict[str, Any]:
 
 def _bookmarks(value: Any, tag: RequestTag) -> list[str]:
     """Validate a list of bookmarks, and drop the nulls that some clients send."""
-    if type(value) is not list or any(type(each) not in (str, type(None)) for each in value):
+    if type(value) is not list or not _STRING_OR_NULL.issuperset(map(type, value)):
         raise _fields(tag, "bookmarks that are a list of strings")
-    return [each for each in value if each is not None]
+    return [each for each in value if each is not None] if None in value else value
 
 
 def _hello(fields: list[Any], protocol: Protocol) -> Hello:

@@ -166,9 +166,12 @@ def unpack_run(data: bytes, limits: Limits = AUTHENTICATED) -> list[Any] | None:
             start, stop = 5, 5 + (data[3] << 8 | data[4])
         else:
             return None
+        count = data[stop] - 0xA0
+        if not 0 <= count < 16:
+            return None
         reading = _Reading(len(data), limits, None)
-        reading.take(3, 3, 2, limits.depth_max)
-        at = _skip(data, stop, limits.depth_max - 1, reading)
+        reading.elements -= 3  # the message's fields
+        at = _skip_entries(data, stop + 1, count, limits.depth_max - 1, reading)
         last = data[at:]
         extra: Any = _KNOWN_MAPS.get(last)  # may be anything until it is looked at
         if extra is None:
@@ -386,9 +389,12 @@ def _skip_entries(data: bytes, at: int, count: int, depth: int, reading: _Readin
     below = depth - 1
     for _ in range(count):
         marker = data[at]
-        if not 0x80 <= marker < 0x90 and marker not in _STRINGS:
+        if marker >> 4 == 8 and data[at + 1 : (stop := at + marker - 0x7F)].isascii():
+            at = stop  # the value's marker is read next, which notices an overshoot
+        elif marker >> 4 == 8 or marker in _STRINGS:
+            at = _skip_string(data, at + 1, marker, end)
+        else:
             raise PackStreamError(f"a map key at byte {at} is not a string (marker {marker:02x})")
-        at = _skip_string(data, at + 1, marker, end)
         length = _FIXED[data[at]]
         at = at + length if length else _skip(data, at, below, reading)
     return at

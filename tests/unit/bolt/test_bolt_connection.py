@@ -480,6 +480,25 @@ def test_failed_reset_ends_the_connection() -> None:
 # --- results in a transaction ---------------------------------------------------------------------
 
 
+def test_a_whole_result_answers_its_pull_and_leaves_the_others_open() -> None:
+    connection = ready()
+    connection.receive_data(BEGIN + run("a") + run("b") + pull(5) + run("c") + discard())
+    take(connection)
+    take(connection)
+    assert connection.next_event().qid == 1
+    connection.result_written()
+    assert connection.state is S.TX_STREAMING
+    assert connection.next_event().qid == 2
+    with pytest.raises(LocalProtocolError):
+        connection.result_written()
+    connection.send(Success({}))
+    take(connection)
+    connection.receive_data(pull(5, qid=0) + pull(5, qid=1))
+    assert take(connection) == Pull(5, 0)
+    assert connection.state is S.TX_READY
+    expect_refusal(connection, "no open result with qid 1")
+
+
 def test_several_results() -> None:
     connection = ready()
     connection.receive_data(BEGIN + run("a") + run("b"))

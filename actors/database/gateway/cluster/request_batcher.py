@@ -35,12 +35,14 @@ class RequestBatcher:
         self._send = send
         self._lost = lost
         self._requests: list[Request] = []
+        self._bytes = 0
         self._flushing = False  # they leave at the end of this turn of the loop
         self._lingering = False  # a timer is set that sends whatever waits then
 
     def put(self, request: Request, *, urgent: bool = True) -> None:
         """Queue a request for the server. If not ``urgent``, it waits for the next message."""
         self._requests.append(request)
+        self._bytes += request.size
         if self._flushing:
             return
         if urgent:
@@ -60,8 +62,9 @@ class RequestBatcher:
 
     def _flush(self) -> None:
         batch, self._requests = self._requests, []
-        self._flushing = False
-        for piece in _messages(batch):
+        fits = 0 < len(batch) <= limits.BATCH_REQUESTS_MAX and self._bytes <= MESSAGE_BYTES_MAX
+        self._flushing, self._bytes = False, 0
+        for piece in (batch,) if fits else _messages(batch):
             try:
                 self._send(encode_requests(piece))
             except Exception:

@@ -30,6 +30,7 @@ from rayft.actors.database.gateway.session.events import (
     Drain,
     Execute,
     LogOn,
+    Measure,
     Ready,
 )
 from rayft.actors.database.gateway.session.session import Session
@@ -46,8 +47,7 @@ class Services:
 
     router: Router
     authenticator: Authenticator
-    # Called with the name of each request's message, its outcome, and the seconds that it took.
-    measure: Callable[[str, str, float], None] = lambda *_: None
+    measure: Measure = lambda *_: None
     audit: AuditLog | None = None
 
 
@@ -66,7 +66,7 @@ class BoltProtocol(asyncio.Protocol):
         visitor: Visitor | None = None,
     ) -> None:
         self.visitor = visitor
-        self.session = Session(Client(number), services.router.delivery)
+        self.session = Session(Client(number), services.router.delivery, services.measure)
         self._services = services
         self._router = services.router
         self._closed = closed
@@ -93,6 +93,7 @@ class BoltProtocol(asyncio.Protocol):
         self._router.clients[client.number] = client
         if self._services.audit is not None:
             self._trail = AuditTrail(self._services.audit, client.address)
+            self.session.audited = True
 
     def data_received(self, data: bytes) -> None:
         if data:
@@ -128,8 +129,8 @@ class BoltProtocol(asyncio.Protocol):
             transport.write(b"".join(ready.output))
         for request, server in ready.notices:
             self._router.notify(request, server)
-        for answered in ready.answered:
-            self._report(answered)
+        if self._trail is not None:
+            _audit(self._trail, ready.answered)
         if ready.step is not None:
             self._start(ready.step)
         if ready.close:
@@ -190,14 +191,6 @@ class BoltProtocol(asyncio.Protocol):
             self.visitor.mark_logged_in()
         return login
 
-    def _report(self, answered: Answered) -> None:
-        request, code = answered.request, answered.code
-        outcome = "Ignored" if answered.interrupted else code.split(".")[1] if code else "Success"
-        self._services.measure(type(request).__name__, outcome, answered.seconds)
-        if self._trail is not None:
-            self._trail.impersonated = answered.impersonated
-            self._trail.answered(request, code, answered.user, answered.database)
-
     # ----------------------------------------------------------------- housekeeping
 
     def keep_alive(self, now: float) -> None:
@@ -231,6 +224,12 @@ class BoltProtocol(asyncio.Protocol):
         """End the connection at once."""
         if self._transport is not None:
             self._transport.abort()
+
+
+def _audit(trail: AuditTrail, answers: list[Answered]) -> None:
+    for answered in answers:
+        trail.impersonated = answered.impersonated
+        trail.answered(answered.request, answered.code, answered.user, answered.database)
 
 
 def _address(name: Any) -> str:

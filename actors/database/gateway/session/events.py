@@ -12,10 +12,12 @@ from rayft.actors.database.gateway.cluster.steps import Step
 from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.graph.cypher.syntax.commands import Command
 
-__all__ = ["Answered", "Apply", "Drain", "Execute", "HeldChange", "LogOn", "Ready"]
+__all__ = ["Answered", "Apply", "Drain", "Execute", "HeldChange", "LogOn", "Measure", "Ready"]
 
 # A change of users or settings that is made when its transaction commits. It returns its log index.
 HeldChange = Callable[[], Awaitable[int]]
+# Counts a request: the name of its message, its outcome, and the seconds that it took.
+Measure = Callable[[str, str, float], None]
 
 
 class Drain(Step):
@@ -51,15 +53,13 @@ class Apply(Step):
 
 
 class Answered(Struct):
-    """The record of an answered Bolt request, for the metrics and the audit log."""
+    """The record of an answered Bolt request, for the audit log."""
 
     request: Any
-    seconds: float
-    code: str = ""  # of its failure; empty if it succeeded
-    user: str = ""  # who asked, or who failed to log on
-    interrupted: bool = False
-    database: str = ""  # of the newest statement, if that is known
-    impersonated: str = ""  # as whom ``user`` has asked
+    code: str  # of its failure; empty if it succeeded
+    user: str  # who asked, or who failed to log on
+    database: str  # of the newest statement, if that is known
+    impersonated: str  # as whom ``user`` has asked
 
 
 class Ready(Struct):
@@ -68,6 +68,6 @@ class Ready(Struct):
     abandon: bool = False  # give up the step that is under way
     output: list[bytes] = []  # for the client
     notices: list[tuple[Request, int]] = []  # for ``Router.notify``
-    answered: list[Answered] = []  # for the metrics and the audit log
+    answered: list[Answered] = []  # for the audit log
     step: Step | None = None  # to be started; ``Session.resume`` takes its result
     close: bool = False  # end the connection

@@ -42,6 +42,7 @@ from rayft.actors.database.gateway.session.events import (
     Execute,
     HeldChange,
     LogOn,
+    Measure,
     Ready,
 )
 from rayft.actors.database.gateway.session.failures import RequestFailed, failure_of, interrupted
@@ -62,8 +63,10 @@ from rayft.bolt import messages as bolt
 from rayft.bolt import status as codes
 from rayft.bolt.connection import ServerConnection
 from rayft.bolt.errors import RemoteProtocolError
+from rayft.bolt.framing import frame
 from rayft.bolt.notifications import chosen
-from rayft.bolt.records import decode_parameters, encode_message
+from rayft.bolt.packer import pack
+from rayft.bolt.records import decode_parameters, encode_message, success_prefix
 from rayft.bolt.states import INTERRUPTIBLE
 from rayft.graph.cypher.syntax.commands import (
     BackupDatabase,
@@ -90,13 +93,15 @@ AGENT_CHARS_MAX = 256
 class Session:
     """One client's Bolt session, without I/O. ``delivery`` takes its requests to the servers."""
 
-    def __init__(self, client: Client, delivery: Delivery) -> None:
+    def __init__(self, client: Client, delivery: Delivery, measure: Measure) -> None:
         self.client = client
+        self.audited = False  # whether ``Ready.answered`` is wanted
         self.connection = ServerConnection()
         self.writable = True  # false while the client does not read what it was sent
         self.busy = False  # a request is under way
         self.last_used = delivery.view.clock()  # when a request last came or was answered
         self._delivery = delivery
+        self._measure = measure
         self._clock = delivery.view.clock
         self._ready = Ready()
         self._request: Any = None  # the request that is being answered
@@ -165,7 +170,7 @@ class Session:
         connection = self.connection
         try:
             while True:
-                if not self.writable or len(self._ready.answered) >= ANSWERS_AT_ONCE_MAX:
+                if not self.writable or len(self._ready.output) >= ANSWERS_AT_ONCE_MAX:
                     yield Drain()
                 request = connection.next_event()
                 if request is bolt.NEED_DATA:
@@ -205,21 +210,21 @@ class Session:
 
     def _report(self, code: str = "", user: str | None = None, interrupted: bool = False) -> None:
         began, self.last_used, self.busy = self.last_used, self._clock(), False
-        name = self.client.login.name if user is None else user
-        answered = Answered(self._request, self.last_used - began, code, name, interrupted)
-        answered.database, answered.impersonated = self._reached, self.client.impersonated
-        self._ready.answered.append(answered)
-        self._request = None
+        request, self._request = self._request, None
+        outcome = ("Ignored" if interrupted else code.split(".")[1]) if code else "Success"
+        self._measure(type(request).__name__, outcome, self.last_used - began)
+        if self.audited:
+            name = self.client.login.name if user is None else user
+            answered = Answered(request, code, name, self._reached, self.client.impersonated)
+            self._ready.answered.append(answered)
 
     def _end(self) -> None:
         self._drop_transaction()
         self._serving, self._ready.close = None, True
 
     def _write(self, data: bytes) -> None:
-        if self._begun:
-            self._ready.output.append(self._begun)
-            self._begun = b""
-        self._ready.output.append(data)
+        self._ready.output.append(self._begun + data)
+        self._begun = b""
 
     def _send(self, response: bolt.Response) -> None:
         self._write(self.connection.send(response))
@@ -383,11 +388,17 @@ class Session:
             is_switch = command is not None and isinstance(command.action, UseDatabase)
             if qid < 0 and (is_switch or statement.query is not request.query):
                 result.reply.head = without_database(result.reply.head, connection.dialect)
-        self._write(connection.send_encoded(result.reply.head))
+        reply = result.reply
+        if rows and reply.status is _DONE:
+            connection.result_written()
+            self._write(b"".join((reply.head, reply.body, reply.tail)))
+            self._end_result()
+            return
+        self._write(connection.send_encoded(reply.head))
         self._results[qid] = result
         if rows:
             connection.next_event()  # the PULL
-            yield from self._stream(qid, rows, result.reply)
+            yield from self._stream(qid, rows, reply)
 
     def _run_statement(
         self,
@@ -502,6 +513,9 @@ class Session:
             return
         del self._results[qid]
         self._write(self.connection.send_encoded(reply.tail))
+        self._end_result()
+
+    def _end_result(self) -> None:
         if self._transaction is not None and self._transaction.begin.autocommit:
             self._transaction = None
 
@@ -518,10 +532,12 @@ def _begun(database: str, snapshot: str) -> bytes:
 @lru_cache(maxsize=16)
 def _committed(index: int, database: str) -> bytes:
     """Encode the SUCCESS for COMMIT, with the bookmark of log index ``index``."""
-    metadata = {"bookmark": bookmark_of(index)}
-    if database:
-        metadata["db"] = database
-    return encode_message(bolt.Success(metadata), DIALECTS[0])
+    return frame(_before_bookmark(database) + pack(bookmark_of(index)))
+
+
+@lru_cache(maxsize=256)
+def _before_bookmark(database: str) -> bytes:
+    return success_prefix({"db": database} if database else {}, "bookmark", DIALECTS[0])
 
 
 class _Interrupted(BaseException):
