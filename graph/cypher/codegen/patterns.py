@@ -52,16 +52,20 @@ def _bound(row: Row, *columns: tuple[str | None, Value]) -> Row:
 
 @contextmanager
 def _step(
-    g: Generator, plan: Any, node: str, stops: tuple[str, ...] = ()
+    g: Generator, plan: Any, node: str, stops: tuple[str, ...] = (), *, only_ends: bool = False
 ) -> Iterator[tuple[str, str]]:
-    """Write a loop over a node's relationships; yield the variables for each and its far end."""
+    """Write a loop over a node's relationships; yield the variables for each and its far end.
+
+    With ``only_ends``, the first of these gets no value.
+    """
     relationships, neighbours, relationship, neighbour = (g.local() for _ in range(4))
     if g.repeats:
         g.charge(_EXPAND_STEPS)
     expander = g.accessor("expander", *_direction_and_types(plan))
     g.line(f"{relationships}, {neighbours} = {expander}({node})")
-    pairs = f"zip({relationships}, {neighbours})"
-    with g.loop(f"{relationship}, {neighbour}", pairs, stops, sized=neighbours):
+    pairs = f"{relationship}, {neighbour}", f"zip({relationships}, {neighbours})"
+    targets, items = (neighbour, neighbours) if only_ends else pairs
+    with g.loop(targets, items, stops, sized=neighbours):
         yield relationship, neighbour
 
 
@@ -93,9 +97,13 @@ def _expand_all(g: Generator, plan: p.Expand, enclosing: Enclosing) -> Iterator[
     """Generate an expansion along one relationship. A filter above tests ``plan.names``."""
     with g.rows(plan.input, enclosing) as row:
         source = g.entity(row[plan.source], Kind.NODE)
+        only_ends = plan.relationship is None and not plan.distinct_from
         with (
             g.where_present(source),
-            _step(g, plan, source.code, enclosing.stops) as (relationship, neighbour),
+            _step(g, plan, source.code, enclosing.stops, only_ends=only_ends) as (
+                relationship,
+                neighbour,
+            ),
             g.where(*_unused(g, relationship, plan.distinct_from, row)),
         ):
             yield _bound(

@@ -11,6 +11,7 @@ A run changes nothing that others see, so it can be given up at any moment by ra
 from __future__ import annotations
 
 from collections.abc import Callable, Sized
+from itertools import chain
 from operator import attrgetter
 from typing import Any, cast
 
@@ -37,9 +38,12 @@ _CHECK_STEPS = 8
 _SECONDS_MAX = 0.05
 # Reading a whole node or relationship takes so many steps longer than the operators need for it.
 _ENTITY_STEPS = 2
+# The types of so many members of a map are checked in the time of one step.
+_MEMBERS_PER_STEP = 16
 # Values of these types leave the engine as they are.
 _SCALARS = frozenset((type(None), bool, int, float, str, bytes))
 _NODES = frozenset((NodeRef,))
+_MAPS = frozenset((dict,))
 _id_of = attrgetter("id")
 
 
@@ -180,9 +184,14 @@ class FunctionRun:
 
     def exported(self, values: list[Any]) -> list[Any]:
         """Convert a column of the result for the client, with references as whole entities."""
-        if _SCALARS.issuperset(map(type, values)):
+        types = {*map(type, values)}
+        if types <= _SCALARS:
             return values
-        if _NODES.issuperset(map(type, values)):
+        if types == _MAPS:
+            self.spend(sum(map(len, values)) // _MEMBERS_PER_STEP)
+            if _SCALARS.issuperset(map(type, chain.from_iterable(map(dict.values, values)))):
+                return values
+        if types == _NODES:
             self.spend(_ENTITY_STEPS * len(values))
             return list(map(self.graph.node, map(_id_of, values)))
         return list(map(self._exported, values))

@@ -10,7 +10,7 @@ rent equals the price, this costs at most about twice what the best schedule wou
 
 from __future__ import annotations
 
-from bisect import bisect_left
+from bisect import bisect_left, bisect_right
 from collections.abc import Sequence
 from itertools import pairwise
 
@@ -20,11 +20,12 @@ from rayft.graph.storage.adjacency.flat import FlatCopy, FlatLists, flat_copy
 from rayft.graph.storage.adjacency.gather import Stretches
 from rayft.graph.storage.adjacency.groups import Group, node_bits
 from rayft.graph.storage.adjacency.runs import (
-    ANY_TYPE,
     ENTRY_BYTES,
     NO_EDGES,
     SEARCHED_TYPES_MAX,
     TYPE_BITS,
+    TYPE_CLASSES,
+    TYPE_MASK,
     Edges,
     Selection,
     concatenated,
@@ -152,59 +153,76 @@ class Adjacency:
             if not self.groups:
                 self._copies = {}
 
-    # reads of one node; ``number`` is a type, or ``ANY_TYPE``
+    # reads of one node, as sequences of Python integers that the caller must not change
 
-    def incident(self, table: RelationshipTable, number: int, node: int) -> Incident:
-        """The relationships and neighbours of one node, as sequences of Python integers."""
+    def of_type(self, table: RelationshipTable, number: int, node: int) -> Incident:
+        """The relationships of one type that a node has, and the neighbours at their other ends."""
         group = self.groups.get(node >> CHUNK_BITS)
         if group is None:
             return _NOT_INCIDENT
         local = node & CHUNK_MASK
-        key = local << TYPE_BITS | number  # negative for any type
-        keys: list[int] = []  # only for any type
-        relationships: list[int] = []
-        neighbours: list[int] = []
-        # Transactions do not commit in the order in which they took their ids.
-        unordered = False
+        bit = 1 << number % TYPE_CLASSES
+        found = _NOT_INCIDENT
         for run in group.runs:
-            offsets, of_keys, of_relationships, of_neighbours, only_type = run.views or run.read()
-            low, high = offsets[local], offsets[local + 1]
+            if not run.type_bits & bit:
+                continue
+            offsets, keys, relationships, neighbours, only_type = run.views or run.read()
+            low = offsets[local]
+            high = offsets[local + 1]
             if low == high:
                 continue
-            if only_type != number and key >= 0:
-                if of_keys[low] != key:
-                    low = bisect_left(of_keys, key, low, high)
-                    if low == high or of_keys[low] != key:
+            if only_type != number:
+                key = local << TYPE_BITS | number
+                if keys[low] != key:
+                    low = bisect_left(keys, key, low, high - 1)
+                    if keys[low] != key:
                         continue
-                if of_keys[high - 1] != key:
-                    high = bisect_left(of_keys, key + 1, low, high)
+                if keys[high - 1] != key:
+                    high = bisect_right(keys, key, low + 1, high - 1)
             if high - low > LISTED_MAX:
-                return self._viewed(table, None if key < 0 else (number,), node)
-            if key < 0:
-                unordered = unordered or bool(keys and keys[-1] > of_keys[low])
+                return self._viewed(table, (number,), node)
+            more = relationships[low:high], neighbours[low:high].tolist()
+            found = more if found is _NOT_INCIDENT else _joined(found, more)
+        if group.latest_count and local in (latest := group.latest or group.decode()):
+            for key, relationship, neighbour in latest[local]:
+                if key & TYPE_MASK == number:
+                    found = _joined(found, ((relationship,), (neighbour,)))
+        if group.dead and group.nodes_with_dead >> local & 1:
+            return _sorted(found[0], *found, table)
+        return found
+
+    def _of_any_type(self, table: RelationshipTable, node: int) -> Incident:
+        group = self.groups.get(node >> CHUNK_BITS)
+        if group is None:
+            return _NOT_INCIDENT
+        local = node & CHUNK_MASK
+        keys: list[int] = []
+        relationships: list[int] = []
+        neighbours: list[int] = []
+        is_ordered = True
+        for run in group.runs:
+            offsets, of_keys, of_relationships, of_neighbours, _ = run.views or run.read()
+            low, high = offsets[local], offsets[local + 1]
+            if high - low > LISTED_MAX:
+                return self._viewed(table, None, node)
+            if low < high:
+                if keys and (keys[-1], relationships[-1]) > (of_keys[low], of_relationships[low]):
+                    is_ordered = False
                 keys += of_keys[low:high].tolist()
-            if relationships:
-                unordered = unordered or relationships[-1] > of_relationships[low]
                 relationships += of_relationships[low:high].tolist()
                 neighbours += of_neighbours[low:high].tolist()
-            else:
-                relationships = of_relationships[low:high].tolist()
-                neighbours = of_neighbours[low:high].tolist()
         if group.latest_count and local in (latest := group.latest or group.decode()):
-            for its_key, relationship, neighbour in latest[local]:
-                if key < 0:
-                    unordered = unordered or bool(keys and keys[-1] > its_key)
-                    keys.append(its_key)
-                elif its_key != key:
-                    continue
-                unordered = unordered or bool(relationships and relationships[-1] > relationship)
+            for key, relationship, neighbour in latest[local]:
+                if keys and (keys[-1], relationships[-1]) > (key, relationship):
+                    is_ordered = False
+                keys.append(key)
                 relationships.append(relationship)
                 neighbours.append(neighbour)
         if group.dead and group.nodes_with_dead >> local & 1:
             return _sorted(keys, relationships, neighbours, table)
-        if unordered:
-            return _sorted(keys, relationships, neighbours, None)
-        return relationships, neighbours
+        return (
+            (relationships, neighbours) if is_ordered else _sorted(keys, relationships, neighbours)
+        )
 
     def _viewed(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
         group = self.groups.get(node >> CHUNK_BITS)
@@ -214,15 +232,17 @@ class Adjacency:
         return relationships.data, neighbours.data
 
     def selected(self, table: RelationshipTable, types: Selection, node: int) -> Incident:
-        """The same as ``incident``, for any number of types."""
-        if types is None or len(types) == 1:
-            return self.incident(table, ANY_TYPE if types is None else types[0], node)
+        """The same as ``of_type``, for any number of types."""
+        if types is None:
+            return self._of_any_type(table, node)
+        if len(types) == 1:
+            return self.of_type(table, types[0], node)
         if len(types) > SEARCHED_TYPES_MAX:
             return self._viewed(table, types, node)
         relationships: list[int] = []
         neighbours: list[int] = []
         for number in types:
-            found, ends = self.incident(table, number, node)
+            found, ends = self.of_type(table, number, node)
             if len(found) > LISTED_MAX:
                 return self._viewed(table, types, node)
             relationships += found
@@ -374,14 +394,22 @@ def _are_few(ids: IntArray) -> bool:
     return len(ids) <= _FEW_NODES or is_scattered(ids, _NODES_PER_RUN)
 
 
+def _joined(older: Incident, newer: Incident) -> Incident:
+    """Join two lists of one type. Transactions do not commit in the order of their ids."""
+    relationships, neighbours = [*older[0], *newer[0]], [*older[1], *newer[1]]
+    if older[0] and newer[0] and older[0][-1] > newer[0][0]:
+        return _sorted(relationships, relationships, neighbours)
+    return relationships, neighbours
+
+
 def _sorted(
-    keys: list[int],
-    relationships: list[int],
-    neighbours: list[int],
-    table: RelationshipTable | None,
+    keys: Sequence[int],
+    relationships: Sequence[int],
+    neighbours: Sequence[int],
+    table: RelationshipTable | None = None,
 ) -> Incident:
-    """Order a node's entries, and leave out those that ``table`` lacks. ``keys`` may be empty."""
-    entries = sorted(zip(keys or relationships, relationships, neighbours, strict=True))
+    """Order a node's entries, and leave out those that ``table`` lacks."""
+    entries = sorted(zip(keys, relationships, neighbours, strict=True))
     if table is not None:
         entries = [entry for entry in entries if entry[1] in table]
     return [entry[1] for entry in entries], [entry[2] for entry in entries]

@@ -24,6 +24,7 @@ __all__ = [
     "NO_EDGES",
     "SEARCHED_TYPES_MAX",
     "TYPE_BITS",
+    "TYPE_CLASSES",
     "TYPE_MASK",
     "AdjacencyRun",
     "Array",
@@ -56,8 +57,12 @@ ENTRY_BYTES = 24
 TYPE_BITS = 16
 TYPE_MASK = (1 << TYPE_BITS) - 1
 ANY_TYPE = -1
+# A run has a bit for the types with each remainder. So many bits are one digit of a Python integer.
+TYPE_CLASSES = 30
 # Up to so many types are searched for one by one. More are picked from all of a node's entries.
 SEARCHED_TYPES_MAX = 16
+# A longer run belongs to a hub, whose first reader should not pay for a pass over it.
+_CLASSIFIED_MAX = 1 << 17
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
 NO_EDGES: Edges = (_EMPTY, _EMPTY, _EMPTY)
@@ -155,8 +160,9 @@ class AdjacencyRun:
     """``size`` entries, whose arrays are made or read by the first call of ``arrays``.
 
     ``views`` has the same as ``arrays`` for readers of one node; while it is None they call
-    ``read``. ``block`` is where the run was stored, and ``extent`` where its arrays lie if they are
-    not in the heap. ``merged_into`` has the runs before this one and the block that holds them all.
+    ``read``. They may skip a run whose ``type_bits`` lack the bit of their type. ``block`` is where
+    the run was stored, and ``extent`` where its arrays lie if they are not in the heap.
+    ``merged_into`` has the runs before this one and the block that holds them all.
     """
 
     __slots__ = (
@@ -167,6 +173,7 @@ class AdjacencyRun:
         "extent",
         "merged_into",
         "size",
+        "type_bits",
         "views",
     )
 
@@ -175,6 +182,7 @@ class AdjacencyRun:
         self._unsorted = unsorted
         self._arrays: RunArrays | None = None
         self.views: Views | None = None
+        self.type_bits = -1
         self.block: Block | None = None
         self.extent: Extent | None = None
         self.merged_into: tuple[tuple[AdjacencyRun, ...], Block] | None = None
@@ -203,6 +211,10 @@ class AdjacencyRun:
     def read(self) -> Views:
         """Set and return ``views``."""
         offsets, keys, relationships, neighbours, only_type = self.arrays()
+        if only_type != ANY_TYPE:
+            self.type_bits = 1 << only_type % TYPE_CLASSES
+        elif self.size <= _CLASSIFIED_MAX:
+            self.type_bits = int(np.bitwise_or.reduce(1 << (keys & TYPE_MASK) % TYPE_CLASSES))
         views = self.views = offsets.data, keys.data, relationships.data, neighbours.data, only_type
         return views
 

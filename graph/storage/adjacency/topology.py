@@ -6,7 +6,8 @@ incoming ones, and a loop (a relationship from a node to itself) counts once, as
 
 from __future__ import annotations
 
-from collections.abc import MutableMapping
+from collections.abc import Callable, MutableMapping
+from functools import partial
 
 import numpy as np
 
@@ -151,16 +152,27 @@ class Topology:
 
     # reads of one node
 
-    def incident(
-        self, table: RelationshipTable, direction: str, types: Selection, node: int
+    def expander(
+        self, table: RelationshipTable, direction: str, types: Selection
+    ) -> Callable[[int], Incident]:
+        """A function from a node to its relationships and neighbours, as Python integers."""
+        if direction == "both":
+            ways = self.expander(table, "out", types), self.expander(table, "in", types)
+            return partial(self._both_ways, *ways, types)
+        side = self.outgoing if direction == "out" else self.incoming
+        if types is not None and len(types) == 1:
+            return partial(side.of_type, table, types[0])
+        return partial(side.selected, table, types)
+
+    def _both_ways(
+        self,
+        outgoing: Callable[[int], Incident],
+        incoming: Callable[[int], Incident],
+        types: Selection,
+        node: int,
     ) -> Incident:
-        """The relationships and neighbours of one node, as sequences of Python integers."""
-        if direction == "in":
-            return self.incoming.selected(table, types, node)
-        out = self.outgoing.selected(table, types, node)
-        if direction == "out":
-            return out
-        found, ends = self.incoming.selected(table, types, node)
+        out = outgoing(node)
+        found, ends = incoming(node)
         if not found or not out[0]:
             return (found, ends) if found else out
         if len(out[0]) + len(found) > LISTED_MAX:
@@ -196,7 +208,7 @@ class Topology:
     ) -> Edges:
         """The relationships of the nodes ``ids``, by row, direction, type and id."""
         if len(ids) == 1:
-            found, ends = self.incident(table, direction, types, ids.item(0))
+            found, ends = self.expander(table, direction, types)(ids.item(0))
             rows = np.zeros(len(found), dtype=np.int64)
             return rows, np.asarray(found, np.int64), np.asarray(ends, np.int64)
         count = self.count(table, types)

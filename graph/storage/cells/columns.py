@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from struct import Struct
 from typing import Any
 
 import numpy as np
@@ -46,6 +47,7 @@ __all__ = [
 ]
 
 _LAYOUT: Layout = ((np.uint8, 0), (np.int64, 0))
+_float_at = Struct("d").unpack_from
 _TAGS, _CELLS = slice(0, 1), slice(1, 2)
 # Fewer values are sooner read with their tags.
 _UNTAGGED_ROWS_MIN = 1_024
@@ -58,12 +60,13 @@ _CODED_TAGS = (BOOLEAN, INTEGER, STRING)
 class Column(Chunked, TaggedCells):
     """The values of one property key."""
 
-    __slots__ = ("_codes", "_lost", "_searched_bytes", "counts", "heap")
+    __slots__ = ("_codes", "_elsewhere", "_lost", "_searched_bytes", "counts", "heap")
 
     def __init__(self, epoch: Epoch) -> None:
         Chunked.__init__(self, epoch, _LAYOUT)
         TaggedCells.__init__(self)
         self._codes: ValueCodes | None = None
+        self._elsewhere: Callable[[int], Any] | None = None  # see ``reader``
 
     def copy(self, epoch: Epoch) -> Column:
         twin = Column.__new__(Column)
@@ -71,7 +74,7 @@ class Column(Chunked, TaggedCells):
         twin.layout = self.layout
         twin._share(self)
         twin._share_heap(self)
-        twin._codes = self._codes
+        twin._codes, twin._elsewhere = self._codes, None
         return twin
 
     # reads
@@ -80,20 +83,27 @@ class Column(Chunked, TaggedCells):
         """The value of one id, None if it has none."""
         chunk = self.chunks.get(owner >> CHUNK_BITS)
         if chunk is None:
-            return None
+            return self._elsewhere and self._elsewhere(owner)
         if not chunk.is_read:
             chunk.load()
-        offset, edits = owner & CHUNK_MASK, chunk.edits
-        if offset in edits:
-            tag, cell = edits[offset]
-        else:
-            tags, cells = chunk.views
-            if not (tag := tags[offset]):
-                return None
-            cell = cells[offset]
+        offset = owner & CHUNK_MASK
+        if (edits := chunk.edits) and offset in edits:
+            return self.value_of(*edits[offset])
+        tags, cells = chunk.views
+        tag = tags[offset]
+        if tag == INTEGER:
+            return cells[offset]
         if tag == STRING:
-            return self.heap.values[cell]
-        return cell if tag == INTEGER else self.value_of(tag, cell)
+            return self.heap.values[cells[offset]]
+        if tag == FLOAT:
+            return _float_at(cells, 8 * offset)[0]
+        return self.value_of(tag, cells[offset]) if tag else None
+
+    def reader(self, elsewhere: Callable[[int], Any]) -> Callable[[int], Any]:
+        """``value``, but it asks ``elsewhere`` for the ids of the chunks that this column lacks."""
+        view = Column.__new__(Column)
+        view.chunks, view.heap, view._elsewhere = self.chunks, self.heap, elsewhere
+        return view.value
 
     def vector(self, ids: IntArray) -> Vector:
         """The values of ``ids`` in the tightest kind that the column's contents allow."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import islice
 from operator import itemgetter
@@ -49,6 +49,13 @@ class Properties(CellTable[Column]):
         column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
         return SparseColumn(column, sparse, key) if sparse.totals and sparse.total(key) else column
 
+    def reader(self, key: int) -> Callable[[int], Any]:
+        """``self[key].value``, with one call for a value that lies in the key's own column."""
+        column, sparse = self.arrays.get(key, _NO_VALUES), self.sparse
+        if sparse.totals and sparse.total(key):
+            return column.reader(SparseColumn(column, sparse, key).value)
+        return column.value
+
     def __iter__(self) -> Iterator[Column | SparseColumn]:
         return map(self.__getitem__, self.used())
 
@@ -82,18 +89,16 @@ class Properties(CellTable[Column]):
 
     def of_one(self, owner: int, texts: Sequence[str]) -> dict[str, Any]:
         """All properties of one entity in the order of the catalog, which has the keys' texts."""
-        columns, dense = self.arrays, self.dense_in(owner >> CHUNK_BITS)
-        if not self.sparse.totals or not (row := self.sparse.row(owner)):
-            return {
-                texts[key]: value
-                for key in dense
-                if (value := columns[key].value(owner)) is not None
-            }
-        values = {key: self.sparse.value_of(*cell) for key, cell in row.items()}
-        for key in dense:
+        columns, sparse, values = self.arrays, self.sparse, {}
+        for key in (dense := self.dense_in(owner >> CHUNK_BITS)):
             if (value := columns[key].value(owner)) is not None:
-                values[key] = value
-        return {texts[key]: values[key] for key in sorted(values)}
+                values[texts[key]] = value
+        if not sparse.totals or not (row := sparse.row(owner)):
+            return values
+        for key, cell in row.items():
+            values[texts[key]] = sparse.value_of(*cell)
+        keys = map(texts.__getitem__, sorted({*dense, *row}))
+        return {text: values[text] for text in keys if text in values}
 
     def of_many(self, ids: IntArray, texts: Sequence[str]) -> list[dict[str, Any]]:
         """The same as ``of_one`` for each of ``ids``."""

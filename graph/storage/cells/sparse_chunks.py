@@ -234,9 +234,11 @@ class SparseChunk:
     def row(self, offset: int) -> dict[int, Cell]:
         """The cells of one entity by name, in any order."""
         places, tags, cells = self.rows.load()[1]
-        start = bisect_left(places, offset << _NAME_BITS)
-        stop = bisect_left(places, offset + 1 << _NAME_BITS, start)
-        row = {places[at] & _NAME_MASK: (tags[at], cells[at]) for at in range(start, stop)}
+        row: dict[int, Cell] = {}
+        for at in range(bisect_left(places, offset << _NAME_BITS), len(places)):
+            if (place := places[at]) >> _NAME_BITS != offset:
+                break
+            row[place & _NAME_MASK] = tags[at], cells[at]
         if (edited := self._edits.get(offset)) is None:
             return row
         return {name: cell for name, cell in (row | edited).items() if cell[0]}

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from rayft.graph.storage.adjacency import Incident, Selection
-from rayft.graph.storage.adjacency.runs import ANY_TYPE
+from rayft.graph.storage.adjacency import Incident, Selection, Topology
+from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import RANGE, IndexInfo
 
@@ -38,6 +38,51 @@ def _no_member(node: int) -> bool:
     return False
 
 
+class _Connector:
+    """Finds the relationships between two nodes. In a loop, one of them is mostly the same as
+    before, so the list that was read last is kept."""
+
+    __slots__ = ("_direction", "_last", "_source", "_table", "_target", "_topology", "_types")
+
+    def __init__(
+        self, topology: Topology, table: RelationshipTable, direction: str, types: Selection
+    ) -> None:
+        self._topology, self._table, self._direction, self._types = (
+            topology,
+            table,
+            direction,
+            types,
+        )
+        self._last: Incident = ((), ())
+        self._source = self._target = -1  # one of them is the node that ``_last`` belongs to
+
+    def between(self, source: int, target: int) -> tuple[list[int], int]:
+        relationships, neighbours = self._last
+        is_known = source == self._source or target == self._target
+        if not is_known or len(neighbours) > _FEW_RELATIONSHIPS:
+            relationships, neighbours = self._shorter(source, target)
+        far = target if source == self._source else source
+        if far not in neighbours:
+            return [], len(neighbours)
+        pairs = zip(relationships, neighbours, strict=True)
+        return [relationship for relationship, end in pairs if end == far], len(neighbours)
+
+    def _shorter(self, source: int, target: int) -> Incident:
+        """Read the list of the source, unless it is long and that of the target is shorter."""
+        topology, direction, types = self._topology, self._direction, self._types
+        count, back = topology.entry_count(direction, types, source), OPPOSITE[direction]
+        if count > _FEW_RELATIONSHIPS and topology.entry_count(back, types, target) < count:
+            if target != self._target:
+                self._last = topology.expander(self._table, back, types)(target)
+                self._source, self._target = -1, target
+        elif source != self._source:
+            self._last = (
+                topology.expander(self._table, direction, types)(source) if count else ((), ())
+            )
+            self._source, self._target = source, -1
+        return self._last
+
+
 class SingleReads(IndexReads):
     """The reads of a root that take and give single values."""
 
@@ -48,12 +93,12 @@ class SingleReads(IndexReads):
     def node_reader(self, key: str) -> Callable[[int], Any]:
         """A function from a node to its value of one property, or None."""
         number = self.key_names.ids.get(key)
-        return _no_value if number is None else self.node_columns[number].value
+        return _no_value if number is None else self.node_columns.reader(number)
 
     def relationship_reader(self, key: str) -> Callable[[int], Any]:
         """A function from a relationship to its value of one property, or None."""
         number = self.key_names.ids.get(key)
-        return _no_value if number is None else self.relationship_columns[number].value
+        return _no_value if number is None else self.relationship_columns.reader(number)
 
     def label_test(self, label: str) -> Callable[[int], bool]:
         """A function that tells whether a node has the label."""
@@ -65,18 +110,15 @@ class SingleReads(IndexReads):
 
         The caller must not change the two sequences.
         """
-        topology, selection = self.topology, self._selection(types)
-        if direction == "both" or (selection is not None and len(selection) != 1):
-            return partial(topology.incident, self.table, direction, selection)
-        side = topology.outgoing if direction == "out" else topology.incoming
-        return partial(side.incident, self.table, ANY_TYPE if selection is None else selection[0])
+        return self.topology.expander(self.table, direction, self._selection(types))
 
     def connector(self, direction: str, types: tuple[str, ...] | None) -> Connector:
         """A function from two nodes to the relationships from the first to the second.
 
-        It looks at the relationships of the node that has fewer, and also returns their number.
+        It also returns how many relationships it has looked at, which are never those of a hub
+        if the other node has fewer.
         """
-        return partial(self._between, direction, self._selection(types))
+        return _Connector(self.topology, self.table, direction, self._selection(types)).between
 
     def seeker(
         self, entity: str, label: str, keys: tuple[str, ...]
@@ -115,18 +157,3 @@ class SingleReads(IndexReads):
             ids, start = self.scan_nodes(label, start, page)
             yield from ids.tolist()
             page = min(4 * page, _PAGE_ROWS_MAX)
-
-    def _between(
-        self, direction: str, types: Selection, source: int, target: int
-    ) -> tuple[list[int], int]:
-        topology = self.topology
-        count, back = topology.entry_count(direction, types, source), OPPOSITE[direction]
-        if not count:
-            return [], 0
-        if count > _FEW_RELATIONSHIPS and topology.entry_count(back, types, target) < count:
-            source, target, direction = target, source, back
-        relationships, neighbours = topology.incident(self.table, direction, types, source)
-        if target not in neighbours:
-            return [], len(neighbours)
-        pairs = zip(relationships, neighbours, strict=True)
-        return [relationship for relationship, end in pairs if end == target], len(neighbours)

@@ -412,7 +412,8 @@ def test_reading_single_nodes_takes_little_memory_for_the_newest_relationships()
     tracemalloc.start()
     try:
         for number, node in enumerate(sources.tolist()):
-            assert outgoing.incident(root.table, 0, node) == ([number], [sources[-1 - number]])
+            found = map(list, outgoing.of_type(root.table, 0, node))
+            assert [*found] == [[number], [sources[-1 - number]]]
         assert tracemalloc.get_traced_memory()[0] < 30 * len(sources)
     finally:
         tracemalloc.stop()

@@ -39,6 +39,22 @@ def _assert_same_topology(graph: Any, root: Root) -> None:
         for other in range(_NODES):
             between = graph.connector(direction, types)(node, other)[0]
             assert sorted(between) == sorted(relationships[neighbours == other].tolist())
+    pairs = list(product(range(_NODES), repeat=2))
+    for direction, types in _WAYS:  # a connector keeps a list while either end stays the same
+        reused = graph.connector(direction, types)
+        for ends in (*pairs, *[pair[::-1] for pair in pairs]):
+            assert sorted(reused(*ends)[0]) == sorted(graph.connector(direction, types)(*ends)[0])
+
+
+def test_types_that_share_a_bit_of_a_run_are_told_apart() -> None:
+    root, write_set = _with_nodes(), WriteSet()
+    for number in range(70):
+        ids = np.arange(10 * number, 10 * number + 10)
+        write_set.create_relationships(ids, f"T{number}", [number % 2] * 10, [2] * 10, {})
+    root.apply(write_set)
+    for number, node in product(range(70), range(3)):
+        expected = [*range(10 * number, 10 * number + 10)] if node == number % 2 else []
+        assert list(root.expander("out", (f"T{number}",))(node)[0]) == expected
 
 
 @pytest.mark.parametrize("seed", range(3))
