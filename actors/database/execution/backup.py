@@ -37,10 +37,11 @@ from rayft.actors.database.databases.directory import (
     Directory,
     DirectoryChange,
 )
-from rayft.actors.database.execution.context import RequestContext, Stage
+from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import open_graph
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, no_room
+from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.storage.backup_file import (
     LogPlace,
@@ -202,7 +203,7 @@ class Backups:
                     )
                 self._open.add(rows)
             assert context.transaction is not None, "the dispatcher has opened it"
-            context.transaction.stage = Stage.RUNNING
+            context.transaction.on(Event.RUN)
             return executor.answer(context, Result(("part",), rows, "r"), place.index)
         except Exception as error:
             return failure(context.request, error)

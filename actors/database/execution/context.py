@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 import threading
 from collections.abc import Callable
-from enum import Enum
 from math import inf
 from typing import Any, TypeVar
 
@@ -17,6 +16,7 @@ from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
 from rayft.actors.database.execution.query_threads import checkpoint
+from rayft.actors.database.execution.stages import MOVES, PAST_ABORT, Event, Stage
 from rayft.actors.database.rpc.dialects import HANDLE_DIALECT
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Request, Statement
@@ -33,27 +33,21 @@ __all__ = [
     "OWN_GATEWAY",
     "UNBOUND",
     "OpenTransaction",
+    "Reason",
     "RequestContext",
-    "Stage",
     "Unanswered",
     "client_metadata",
 ]
 
 Kind = TypeVar("Kind", bound=Request)
+Reason = Callable[[], GraphError]  # makes the error that tells a client why its transaction ended
 UNBOUND = -1
 # Stands for the gateway of a write that the leader has started (``state_machine/own_writes.py``).
 OWN_GATEWAY = 0
 # The idempotency keys that the Python handle makes up. They only keep a write from being done
 # twice, whereas a program may ask for the outcome of its own key even if nothing was written.
 _GENERATED_KEY = re.compile(rb"handle-[0-9a-f]{16}-\d+")
-
-
-class Stage(Enum):
-    """How far a transaction has come. The values are those of SHOW TRANSACTIONS."""
-
-    WAITING = "Blocked"  # for a majority, a log index, a lock, or its turn
-    RUNNING = "Running"
-    EXECUTED = "Closing"  # its writes are being replicated, or have been
+_MOVING = threading.Lock()  # held while any transaction changes its stage
 
 
 class OpenTransaction(Struct, eq=False):
@@ -71,20 +65,18 @@ class OpenTransaction(Struct, eq=False):
     autocommit: bool = True
     may_write: bool = False  # it is explicit, and has write access
     idempotency_key: bytes = b""
-    stage: Stage = Stage.WAITING
+    # Only ``on`` changes these two. ``aborted`` is set in the stages ABORTED and CLOSED.
+    stage: Stage = Stage.BLOCKED
+    aborted: Reason | None = None
     running: Request | None = None  # its request that is not answered yet
-    # Makes the error for its client once it is aborted. Any thread may set it.
-    aborted: Callable[[], GraphError] | None = None
     view: View | None = None  # the state that it reads
     position: Position | None = None  # if it reads the past
     present: Root | None = None  # then, the graph as it was when the transaction began
     work: Transaction | None = None  # runs its statements, and holds their writes
     recording: Recording | None = None  # if it may write
     statements: int = 0  # how many were answered
-    has_locks: bool = False  # it may hold some, or wait for some
     has_outside_effects: bool = False  # it has read a file, or called a user's function
     commit_refreshes: int = 0  # how often its COMMIT has met a conflict
-    unwritten: bool = False  # its gateway was told that there is nothing to commit
     # The rights used so far, which COMMIT checks again.
     rights: set[Demand] = field(default_factory=set)
     cursors: set[int] = field(default_factory=set)
@@ -120,18 +112,29 @@ class OpenTransaction(Struct, eq=False):
             return True
         return bool(key) and not _GENERATED_KEY.fullmatch(key)
 
-    def is_aborted(self) -> bool:
-        """Whether the transaction was aborted before its writes were executed."""
-        return self.aborted is not None and self.stage is not Stage.EXECUTED
+    def on(self, event: Event, reason: Reason | None = None) -> Stage | None:
+        """Move as ``stages.py`` says. Returns the stage that is left; None if it is too late."""
+        with _MOVING:
+            before = self.stage
+            if (after := MOVES[before].get(event)) is None:
+                return None
+            self.stage = after
+            self.aborted = None if after in PAST_ABORT else self.aborted or reason
+        return before
+
+    def run(self) -> None:
+        """Begin or resume the work on a request. Raises the reason of an abort."""
+        if self.on(Event.RUN) is None:
+            self.check_not_aborted()
 
     def should_stop(self) -> bool:
         """Let other statements take a turn, and return whether the transaction is aborted."""
         checkpoint()
-        return self.aborted is not None and self.stage is not Stage.EXECUTED
+        return self.aborted is not None
 
     def check_not_aborted(self) -> None:
-        if self.aborted is not None and self.stage is not Stage.EXECUTED:
-            raise self.aborted()
+        if (reason := self.aborted) is not None:
+            raise reason()
 
 
 class Unanswered(Struct):

@@ -27,7 +27,6 @@ from rayft.actors.database.execution.context import (
     UNBOUND,
     OpenTransaction,
     RequestContext,
-    Stage,
     Unanswered,
 )
 from rayft.actors.database.execution.database import Database, Databases, View
@@ -49,6 +48,7 @@ from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, Quer
 from rayft.actors.database.execution.results import Cursor, ReaderCursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Replies, Scheduler, Trial
+from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -131,7 +131,7 @@ class Executor:
         self._directory = directory
         self.names_version += 1
         for transaction in self.transactions.all():
-            has_begun = transaction.view is not None or transaction.stage is Stage.RUNNING
+            has_begun = transaction.view is not None or transaction.stage is not Stage.BLOCKED
             database = transaction.database
             is_backup = type(transaction.request) is Backup
             if has_begun and not (database.is_available or is_backup):
@@ -283,9 +283,8 @@ class Executor:
                 is_first = not transaction.statements and context.unanswered is None
                 if is_first and (work is None or transaction.may_write):
                     work = self._start(transaction)
-                transaction.check_not_aborted()
+                transaction.run()
                 assert work is not None and transaction.view is not None, "it is not closed"
-                transaction.stage = Stage.RUNNING
                 if context.statement is None:
                     return context.reply(Status.DONE, transaction.view.index)
                 if transaction.may_write:
@@ -444,7 +443,7 @@ class Executor:
         database = contexts[0].database
         transactions: list[Any] = [context.transaction for context in contexts]
         for transaction in transactions:
-            transaction.stage = Stage.RUNNING
+            transaction.on(Event.RUN)
 
         def authorize(right: Right, procedure: str) -> None:
             for transaction in transactions:
@@ -625,8 +624,8 @@ class Executor:
                 self.transactions.close(transaction)
             elif transaction is not None:
                 transaction.running, transaction.used_at = None, now
-                transaction.unwritten = not transaction.needs_log()
-                reply.unwritten = transaction.unwritten and transaction.aborted is None
+                event = Event.ANSWER if transaction.needs_log() else Event.ANSWER_UNWRITTEN
+                reply.unwritten = bool(transaction.on(event)) and event is Event.ANSWER_UNWRITTEN
             by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
         for gateway, batch in by_gateway.items():
             self._send(gateway, batch)

@@ -33,9 +33,10 @@ from typing import Any, TypeVar
 from weakref import WeakSet
 
 from rayft.actors.base.logs import log
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.open_transactions import OpenTransactions
+from rayft.actors.database.execution.stages import ENDED, MOVES, Event
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.graph.errors import GraphError
 
@@ -322,7 +323,7 @@ class MemoryPool:
         for loan in self._all_loans():
             if loan.transaction in sizes:
                 sizes[loan.transaction] += loan.total_bytes
-        found = [(t, size) for t, size in sizes.items() if not t.aborted and not _is_committing(t)]
+        found = [(t, size) for t, size in sizes.items() if Event.ABORT in MOVES[t.stage]]
         return sorted(found, key=lambda item: (-item[1], item[0].began_at))
 
     def _stop(self, transaction: OpenTransaction, size_bytes: int) -> None:
@@ -422,11 +423,7 @@ class MemoryPool:
 
 
 def _is_ending(loan: Loan) -> bool:
-    return loan.transaction is not None and loan.transaction.aborted is not None
-
-
-def _is_committing(transaction: OpenTransaction) -> bool:
-    return transaction.stage is Stage.EXECUTED
+    return loan.transaction is not None and loan.transaction.stage in ENDED
 
 
 def _pending_bytes(transaction: OpenTransaction) -> int:

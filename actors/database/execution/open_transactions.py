@@ -12,7 +12,7 @@ from collections.abc import Callable
 from itertools import islice
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.context import OpenTransaction, Reason, RequestContext
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.failures import (
     no_room,
@@ -21,6 +21,7 @@ from rayft.actors.database.execution.failures import (
     transaction_gone,
 )
 from rayft.actors.database.execution.results import Cursor, ReaderCursor
+from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin
 from rayft.bolt import status as codes
@@ -30,8 +31,6 @@ __all__ = ["OpenTransactions"]
 
 # A request that was never answered is forgotten so long after its deadline.
 FORGET_SECONDS = 60.0
-
-Reason = Callable[[], GraphError]
 
 
 class OpenTransactions:
@@ -153,12 +152,10 @@ class OpenTransactions:
 
         The transaction stays open, so that its next request is told why.
         """
-        if transaction.aborted is not None or transaction.stage is Stage.EXECUTED:
+        if (before := transaction.on(Event.ABORT, reason)) is None:
             return
-        transaction.aborted = reason
-        if transaction.has_locks:
-            transaction.database.locks.release(transaction)
-        if transaction.unwritten:  # or its gateway would answer COMMIT by itself
+        transaction.database.locks.release(transaction)
+        if before is Stage.UNWRITTEN:
             self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
         if (on_end := transaction.on_end) is not None:
             on_end(transaction)
@@ -166,7 +163,7 @@ class OpenTransactions:
     def evict(self, transaction: OpenTransaction, reason: Reason) -> None:
         """Abort a transaction, and release what it holds before its client's next request."""
         self.abort(transaction, reason)
-        if transaction.running is None and transaction.is_aborted():
+        if transaction.running is None and transaction.aborted is not None:
             self._remember(transaction, reason)
             self.close(transaction)
 
@@ -177,7 +174,7 @@ class OpenTransactions:
 
     def close(self, transaction: OpenTransaction, reason: Reason = transaction_gone) -> None:
         """Forget a transaction with its cursors and locks, and stop what it is running."""
-        transaction.aborted = transaction.aborted or reason
+        transaction.on(Event.CLOSE, reason)
         key = transaction.gateway, transaction.request.id
         with self._mutex:
             if self._open.get(key) is transaction:
@@ -187,8 +184,7 @@ class OpenTransactions:
                     self._cursors.pop((transaction.gateway, identity), None)
         # Their limits refer to the transaction, and a cycle would keep the root for longer.
         transaction.work = transaction.recording = transaction.parameters_loan = None
-        if transaction.has_locks:
-            transaction.database.locks.release(transaction)
+        transaction.database.locks.release(transaction)
         if (on_end := transaction.on_end) is not None:
             on_end(transaction)
 

@@ -25,6 +25,7 @@ from rayft.actors.database.execution.binding import Bound
 from rayft.actors.database.execution.context import UNBOUND, RequestContext
 from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.execution.failures import for_client
+from rayft.actors.database.execution.stages import ENDED
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Request, Run
 from rayft.actors.database.statements.query_totals import Totals, query_id
@@ -140,8 +141,8 @@ class QueryLog:
         for key, call in self._unread.copy().items():
             transaction = call.context.transaction
             assert transaction is not None, "a cursor belongs to one"
-            if transaction.aborted is not None and self._unread.pop(key, None) is not None:
-                code = transaction.aborted().code
+            if transaction.stage in ENDED and self._unread.pop(key, None) is not None:
+                code = "" if (reason := transaction.aborted) is None else reason().code
                 self._finish(call, code if code == codes.TRANSACTION_TERMINATED else "")
         if now - self._second_began >= 1:
             with self._lock:

@@ -13,9 +13,10 @@ from typing import Any
 from neo4j.time import Duration
 
 from rayft.actors.database.databases.directory import SYSTEM
-from rayft.actors.database.execution.context import OpenTransaction, Stage
+from rayft.actors.database.execution.context import OpenTransaction
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import terminated
+from rayft.actors.database.execution.stages import PAST_ABORT, Stage
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
@@ -25,6 +26,11 @@ __all__ = ["outcome", "terminate", "transaction_rows"]
 
 _P = PrivilegeAction
 _QUERY_CHARS_MAX = 10_000
+_STATUS = {
+    Stage.BLOCKED: "Blocked",
+    **dict.fromkeys((Stage.ABORTED, Stage.CLOSED), "Terminated"),
+    **dict.fromkeys(PAST_ABORT, "Closing"),
+}
 
 TOO_LATE = (
     "The transaction has been executed, and its changes are being replicated. It can no longer "
@@ -57,7 +63,7 @@ def outcome(transaction: OpenTransaction | None) -> str:
     """The message for a terminated transaction. Only the writes' thread may call this."""
     if transaction is None:
         return NOT_FOUND
-    return TOO_LATE if transaction.stage is Stage.EXECUTED else ENDED
+    return TOO_LATE if transaction.stage in PAST_ABORT else ENDED
 
 
 def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> list[OpenTransaction]:
@@ -72,7 +78,7 @@ def _visible(executor: Executor, asker: Request, action: PrivilegeAction) -> lis
 
 
 def _status_details(transaction: OpenTransaction) -> str | None:
-    if transaction.has_locks and (names := transaction.database.locks.blockers(transaction)):
+    if names := transaction.database.locks.blockers(transaction):
         return f"Blocked by: [{', '.join(names)}]"
     return None
 
@@ -91,7 +97,7 @@ def _row(executor: Executor, transaction: OpenTransaction) -> list[Any]:
         "" if statement is None else statement.query[:_QUERY_CHARS_MAX],
         began.iso_format() + "Z",
         milliseconds,
-        "Terminated" if transaction.is_aborted() else transaction.stage.value,
+        _STATUS.get(transaction.stage, "Running"),
         transaction.idempotency_key.decode("utf-8", "replace"),
         executor.guard.name(request),
         None if (job := transaction.job) is None else job.shown(),

@@ -12,12 +12,13 @@ from functools import partial
 from itertools import count
 from typing import TypeVar
 
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, transaction_gone
 from rayft.actors.database.execution.isolation.sent_rows import SentRows
 from rayft.actors.database.execution.results import ROWS_BEFORE_COLUMNS, ReaderCursor
 from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.readers.link import Call, Link, Session
 from rayft.actors.database.readers.messages import Answer, Close, Fetch, Start
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -159,7 +160,8 @@ class Handover:
             self._names, self._names_index = names, replica.applied_index
         call = next(self._numbers)
         link.calls[call] = Call(session, context, run_here)
-        transaction.stage, transaction.job = Stage.RUNNING, session
+        transaction.on(Event.RUN)
+        transaction.job = session
         start = Start(
             session=session.number,
             call=call,

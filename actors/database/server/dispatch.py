@@ -223,7 +223,7 @@ class Dispatcher:
         transaction = context.transaction
         if transaction is None or transaction.view is None:
             raise self._transactions.why_gone(context.gateway, identity)
-        transaction.check_not_aborted()
+        transaction.run()
         self._executor.guard.check_same_user(context.request, transaction.request)
         transaction.running, context.database = context.request, transaction.database
         return transaction
@@ -256,6 +256,7 @@ class Dispatcher:
         cursor = self._transactions.cursor(context.gateway, context.request.cursor)
         context.transaction, cursor.transaction.running = cursor.transaction, context.request
         cursor.transaction.used_at, context.database = context.received, cursor.transaction.database
+        cursor.transaction.run()
         self._executor.pull(context, cursor)
 
     def _read_part(self, context: RequestContext) -> None:

@@ -23,9 +23,10 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from rayft.actors.database.execution.context import RequestContext, Stage
+from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.failures import for_client
+from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.statements.transaction_rows import transaction_name
@@ -66,7 +67,7 @@ class BatchedRun:
 
     def _next_step(self, note_outcome: Callable[[], None]) -> None:
         context, statement, executor = self._context, self._statement, self._executor
-        self._transaction.stage = Stage.RUNNING
+        self._transaction.on(Event.RUN)
         try:
             note_outcome()
             if (reason := self._transaction.aborted) is not None:

@@ -99,6 +99,10 @@ class WriteLocks:
     def are_used(self) -> bool:
         return bool(self._entries)
 
+    def __contains__(self, owner: Owner) -> bool:
+        """Whether an owner holds locks, or waits for some."""
+        return owner in self._entries
+
     def acquire(self, owner: Owner, keys: KeySet, resume: Resume) -> bool:
         """Lock ``keys`` for the owner's present statement, in place of those of its last run.
 
@@ -159,6 +163,8 @@ class WriteLocks:
 
     def release(self, owner: Owner) -> None:
         """Give up all locks of an owner. If it waits for some, it is resumed without them."""
+        if owner not in self._entries:  # whoever acquires locks looks for an abort afterwards
+            return
         with self.mutex:
             entry = self._entries.pop(owner, None)
             if entry is None or not self._queue:

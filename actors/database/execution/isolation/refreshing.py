@@ -21,7 +21,6 @@ from enum import Enum, auto
 from rayft.actors.database.execution.context import (
     OpenTransaction,
     RequestContext,
-    Stage,
     Unanswered,
 )
 from rayft.actors.database.execution.database import View
@@ -30,6 +29,7 @@ from rayft.actors.database.execution.isolation.conflicts import graph_replaced, 
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.execution.stages import Event
 
 __all__ = ["Next", "Refresher"]
 
@@ -76,7 +76,8 @@ class Refresher:
         if not (write.must_move or _is_overtaken(transaction, write, view)):
             return Next.ANSWER
         if not write.has_waited and (write.must_move or _is_overtaken(transaction, write, newest)):
-            write.has_waited, transaction.stage = True, Stage.WAITING
+            write.has_waited = True
+            transaction.on(Event.WAIT)
             self.after_pending(resume)
             return Next.WAIT
         if newest.version <= view.version:
@@ -104,12 +105,11 @@ def _lock(transaction: OpenTransaction, write: Unanswered, resume: Task) -> bool
     """Ask for the locks of a statement, and return whether it has them already."""
     keys, locks = KeySet(write.entities, write.unique), transaction.database.locks
     write.is_locked = True
-    if not (keys or transaction.has_locks):
+    if not (keys or transaction in locks):
         return True
-    transaction.has_locks, transaction.stage = True, Stage.WAITING
     is_granted = locks.acquire(transaction, keys, resume)
-    if is_granted:
-        transaction.stage = Stage.RUNNING
+    if not is_granted:
+        transaction.on(Event.WAIT)
     if transaction.aborted is not None:  # perhaps before it had the locks
         locks.release(transaction)
     return is_granted

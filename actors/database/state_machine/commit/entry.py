@@ -6,11 +6,12 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
-from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext, Stage
+from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.scheduler import Replies
+from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.pipeline import Part
@@ -65,6 +66,6 @@ class DraftEntry:
         transaction = context.transaction
         # A statement of many batches has no key, and can be terminated between them.
         if transaction is not None and (context.on_reply is None or context.gateway == OWN_GATEWAY):
-            transaction.stage = Stage.EXECUTED
+            transaction.on(Event.EXECUTE)
             if transaction.idempotency_key and not repeated:
                 self.keys[context.database.scoped(transaction.idempotency_key)] = True

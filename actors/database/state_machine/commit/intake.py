@@ -11,12 +11,13 @@ from dataclasses import dataclass, field
 from functools import partial
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, transaction_gone
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.projections import changes_only_catalog
 from rayft.actors.database.execution.scheduler import Overran
+from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.database.state_machine.commit.cdc import ChangeStream
 from rayft.actors.database.state_machine.commit.entry import DraftEntry, done
@@ -70,10 +71,11 @@ class Intake:
             except GraphError as error:
                 self.entry.at_once.append((context, failure(context.request, error)))
         self._run_statements()
+        locks = self.pipeline.database.locks
         for context in contexts:
             transaction = context.transaction
             is_statement = transaction is not None and transaction.autocommit
-            if transaction and is_statement and (transaction.has_locks or context in self._locked):
+            if transaction and is_statement and (transaction in locks or context in self._locked):
                 self.entry.afterwards.append(partial(self._change_locks, context, transaction))
 
     def _add(self, context: RequestContext, finished: LongWrite | None) -> None:
@@ -180,9 +182,8 @@ class Intake:
     def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
         """Let a statement wait for the locks that it has met, or release those of its last wait."""
         locks, keys = context.database.locks, self._locked.get(context)
-        transaction.has_locks = keys is not None
         if keys is not None:
-            transaction.stage = Stage.WAITING
+            transaction.on(Event.WAIT)
             if locks.acquire(transaction, keys, partial(self.resubmit, context)):
                 self.resubmit(context)
         if keys is None or transaction.aborted is not None:

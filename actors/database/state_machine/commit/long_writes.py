@@ -27,11 +27,12 @@ from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext, Stage
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import timed_out
 from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import (
     Firer,
     Supervision,
@@ -176,7 +177,7 @@ class LongWrites:
         """Queue a statement or a COMMIT as a long write. None of it may be on the head."""
         transaction = context.transaction
         assert transaction is not None, "all writes of clients belong to one"
-        transaction.stage = Stage.WAITING
+        transaction.on(Event.WAIT)
         self.writes.append(LongWrite(context, transaction, _own_read_set(context), None, attempts))
 
     def _remember(self, context: RequestContext, seconds: float) -> None:
@@ -197,7 +198,7 @@ class LongWrites:
     def hold(self, context: RequestContext) -> None:
         """Hold back a write that is not on the head yet, until a long write has ended."""
         if context.transaction is not None:
-            context.transaction.stage = Stage.WAITING
+            context.transaction.on(Event.WAIT)
         self.held.append(context)
 
     def note(self, database: Database, write_set: WriteSet, size: int) -> None:
@@ -239,7 +240,7 @@ class LongWrites:
                     write.read_set = self.firer.read_set(
                         write.context, _own_read_set(write.context)
                     )
-                write.transaction.stage = Stage.RUNNING
+                write.transaction.on(Event.RUN)
                 self._executor.scheduler.long(partial(self._run, write, attempt), write.context)
             older.append(write)
             places -= 1

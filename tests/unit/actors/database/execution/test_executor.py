@@ -9,8 +9,9 @@ import pytest
 from machines import GATEWAY, Machines, metadata
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.context import OpenTransaction, Stage
+from rayft.actors.database.execution.context import OpenTransaction
 from rayft.actors.database.execution.isolation import refreshing
+from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Cancel, Commit, Release, Request, Rollback
@@ -136,7 +137,7 @@ def test_small_transactions_copy_no_chunk_and_commit_as_one_entry(
 def test_clients_on_one_counter_queue_and_none_fails(machines: Machines, way: Any) -> None:
     machines.leader.engine.code_generation = way
     begun = [begin(machines, INCREMENT) for _ in range(60)]
-    assert transaction_of(machines, begun[-1]).stage is Stage.WAITING
+    assert transaction_of(machines, begun[-1]).stage is Stage.BLOCKED
     for count, request in enumerate(begun, 1):
         answered = {key: rows(reply) for key, reply in machines.leader.take().items()}
         assert answered == {request.id: [[count]]}

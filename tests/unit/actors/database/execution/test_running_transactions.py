@@ -7,9 +7,9 @@ from typing import Any
 import pytest
 from machines import GATEWAY, Machines
 
-from rayft.actors.database.execution.context import Stage
 from rayft.actors.database.execution.failures import terminated
 from rayft.actors.database.execution.running_transactions import TOO_LATE, outcome
+from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import (
     Begin,

@@ -97,7 +97,7 @@ def test_the_parts_of_a_terminated_write_are_discarded(bench, rounds):
     large = finished(bench)
     for _ in range(rounds):
         one_round(bench)
-    bench.long_writes.writes[0].transaction.aborted = terminated
+    bench.leader.executor.transactions.abort(bench.long_writes.writes[0].transaction, terminated)
     bench.leader.machine.writer.sweep(bench.machines.now)
     assert bench.status(large) is Status.FAILED and not staged(bench)
     assert whole_count(bench.machines.log) == len(bench.machines.log)

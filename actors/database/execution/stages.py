@@ -1,0 +1,70 @@
+"""The life of a transaction on its server, as one table of stages and events.
+
+::
+
+    BLOCKED <-> RUNNING <-> IDLE, UNWRITTEN   --ABORT-->   ABORTED   --CLOSE-->   CLOSED
+       |           |                                          |                     |
+       +-----------+-------------EXECUTE---------------->  EXECUTED  --CLOSE-->  FINISHED
+
+Any thread may abort or close a transaction, while another one works on it. So an event that a row
+does not list is no error: it has come too late, and changes nothing. An abort itself comes too late
+if the state machine has already looked for it, and EXECUTE then takes it back.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum, auto
+from typing import Final
+
+__all__ = ["ENDED", "MOVES", "PAST_ABORT", "Event", "Stage"]
+
+
+class Stage(IntEnum):
+    """How far a transaction has come."""
+
+    BLOCKED = auto()  # its request waits for a majority, a log index, a lock, or its turn
+    RUNNING = auto()
+    IDLE = auto()  # its last request is answered
+    UNWRITTEN = auto()  # likewise, and its gateway would answer COMMIT by itself
+    ABORTED = auto()  # it is kept, so that its next request is told why
+    CLOSED = auto()  # and nothing of it was done
+    EXECUTED = auto()  # its writes are being replicated, or have been
+    FINISHED = auto()  # closed after that
+
+
+class Event(IntEnum):
+    """What happens to a transaction."""
+
+    RUN = auto()  # work on a request begins, or goes on after a wait
+    WAIT = auto()
+    ANSWER = auto()  # a request has succeeded, and further ones will follow
+    ANSWER_UNWRITTEN = auto()  # likewise, and there is nothing to commit so far
+    EXECUTE = auto()  # its writes have become a part of a log entry
+    ABORT = auto()
+    CLOSE = auto()
+
+
+_OPEN: Final = {
+    Event.RUN: Stage.RUNNING,
+    Event.EXECUTE: Stage.EXECUTED,
+    Event.ABORT: Stage.ABORTED,
+    Event.CLOSE: Stage.CLOSED,
+}
+_ASKED: Final = {
+    **_OPEN,
+    Event.WAIT: Stage.BLOCKED,
+    Event.ANSWER: Stage.IDLE,
+    Event.ANSWER_UNWRITTEN: Stage.UNWRITTEN,
+}
+MOVES: Final[dict[Stage, dict[Event, Stage]]] = {
+    Stage.BLOCKED: _ASKED,
+    Stage.RUNNING: _ASKED,
+    Stage.IDLE: _OPEN,
+    Stage.UNWRITTEN: _OPEN,
+    Stage.ABORTED: {Event.EXECUTE: Stage.EXECUTED, Event.CLOSE: Stage.CLOSED},
+    Stage.CLOSED: {Event.EXECUTE: Stage.FINISHED},
+    Stage.EXECUTED: {Event.CLOSE: Stage.FINISHED},
+    Stage.FINISHED: {},
+}
+PAST_ABORT: Final = frozenset((Stage.EXECUTED, Stage.FINISHED))
+ENDED: Final = frozenset((Stage.ABORTED, Stage.CLOSED, Stage.FINISHED))
