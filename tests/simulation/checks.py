@@ -185,7 +185,7 @@ class Checks:
         wal, server = assembly.wal, assembly.server
         append, sync, send = wal.append, wal.sync, server._send
         write, apply = assembly.log_thread.write, assembly.machine.apply
-        apply_entry = assembly.replica.apply
+        apply_entry, advance = assembly.replica.apply, assembly._advance
         stored = _Shadow()  # what this life has in its log, durable or not
         for index in range(assembly.core.log.first_index, assembly.core.last_index + 1):
             stored.put(index, assembly.core.log.term_at(index))
@@ -228,11 +228,16 @@ class Checks:
                 self._read_at(process, token, index)
             reads_ready(reads)
 
+        def advance_() -> None:
+            advance()
+            self.advanced(process)
+
         def told_(note: FreshnessTold) -> None:
             self._read_at(process, ~note.question, note.index)
             told(note)
 
         wal.append, wal.sync, server._send = append_, sync_, send_  # type: ignore[method-assign]
+        assembly._advance = advance_  # type: ignore[method-assign]
         assembly.log_thread.write = write_  # type: ignore[method-assign]
         assembly.machine.apply = apply_  # type: ignore[method-assign]
         assembly.replica.apply = apply_entry_  # type: ignore[method-assign]

@@ -1,16 +1,16 @@
 """One life of a server: the real parts, with workers, timer and links made of virtual time.
 
-``Process`` puts ``actors.server.assembly.Assembly`` together as ``ServerActor`` does, but every
-thread is a queue whose tasks run as events, one at a time, after a while that chance draws. An
+``Process`` puts ``Assembly`` together as ``ServerProcess`` does. Each turn of its loop is an event,
+and chance says which steps count as long: those run later, and the loop goes on meanwhile. An
 event that comes after the process died is dropped; one that comes while it is paused waits.
 ``fail`` ends the process, as the real one does, and unwinds the stack.
 """
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
+from math import ceil, inf
 from random import Random
 from typing import TYPE_CHECKING, Any
 
@@ -24,14 +24,12 @@ from rayft.actors.database.rpc.peer_messages import FreshnessAsked, SendNote
 from rayft.actors.database.rpc.pulse import Beat
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import RaftInfo, Request
-from rayft.actors.database.server.administration_server import GatewayGone, GatewayMet, PeerMet
-from rayft.actors.database.server.assembly import Assembly, Inbox, Surroundings
-from rayft.actors.database.server.event_loop import FromPeer
-from rayft.actors.database.server.mailbox import ServerMailbox
+from rayft.actors.database.server.administration_server import GatewayMet, PeerMet
+from rayft.actors.database.server.assembly import Assembly, Surroundings
+from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox
 from rayft.actors.database.server.server_settings import ServerSettings
-from rayft.actors.database.server.worker import PUT_OFF_SECONDS
 from rayft.actors.database.state_machine.events import ReadRequest
-from rayft.actors.raft.messages import PeerDown, Tick
+from rayft.actors.raft.messages import PeerDown
 from rayft.graph.cypher.codegen import policy
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
@@ -58,6 +56,7 @@ def _engine(server: int, procedures: Procedures, functions: Functions, load: Pro
 
 SWEEP_US = 250_000
 CHECKPOINT_CUTS = 0.15
+LONG_STEPS = 0.5
 NEVER = 1 << 62
 # 2030-01-01, in seconds since 1970.
 START_SECONDS = 1_893_456_000
@@ -68,93 +67,19 @@ class Ended(BaseException):
     """The process has ended; nothing of it runs any further."""
 
 
-class _Worker:
-    """``worker.Worker`` without a thread. The log's lets time pass before it syncs."""
-
-    def __init__(
-        self,
-        process: Process,
-        name: str,
-        on_failure: Callable[[BaseException], None],
-        after_batch: Callable[[], float] | None,
-    ) -> None:
-        self._process = process
-        self._on_failure = on_failure
-        self._after_batch = after_batch
-        self._syncs = name == "log"
-        self._tasks: deque[Callable[[], None]] = deque()
-        self._busy = True  # until it is started
-
-    def start(self) -> None:
-        self._busy = False
-        self._wake()
-
-    def submit(self, task: Callable[[], None]) -> None:
-        self._tasks.append(task)
-        self._wake()
-
-    def submit_later(self, task: Callable[[], None]) -> None:
-        self._tasks.append(task)
-        process = self._process
-        process.after(process.random.randint(0, int(PUT_OFF_SECONDS * US)), self._wake)
-
-    def stop(self) -> None:
-        self._busy = True
-
-    def _wake(self) -> None:
-        if not self._busy and self._tasks:
-            self._busy = True
-            process = self._process
-            process.after(process.random.randint(0, process.world.swarm.task_us), self._run)
-
-    def _run(self) -> None:
-        try:
-            tasks = self._tasks
-            for _ in range(self._process.random.choice((1, 4, 256))):
-                if not tasks:
-                    break
-                tasks.popleft()()
-        except BaseException as error:
-            self._on_failure(error)
-        if self._syncs:
-            # A disk does not wait longer because its host is slow.
-            process, delay_us = self._process, self._process.host.sync_delay_us()
-            process.world.scheduler.after(delay_us, lambda: process.run(self._finish))
-        else:
-            self._finish()
-
-    def _finish(self) -> None:
-        self._busy = False
-        try:
-            wait = self._after_batch() if self._after_batch is not None else 0.0
-        except BaseException as error:
-            self._on_failure(error)
-            return
-        if self._tasks:
-            self._wake()
-        elif wait:
-            self._process.after(int(wait * US) + 1, self._again)
-
-    def _again(self) -> None:
-        if not self._busy:
-            self._busy = True
-            self._run()
-
-
-class _Inbox(Inbox):
-    """The real one, which wakes the loop where a thread would wait."""
+class _Mailbox(Mailbox):
+    """The real one, which also tells the checks of reads."""
 
     def __init__(self, process: Process) -> None:
-        super().__init__()
+        super().__init__(process.wake_loop, process.host.clock.seconds)
         self._process = process
 
-    def post(self, event: Any) -> None:
+    def post(self, event: Any, *, wakes: bool = True) -> None:
         if isinstance(event, ReadRequest):
             self._process.world.checks.read_asked(self._process, event.token)
         elif isinstance(event, SendNote) and isinstance(event.note, FreshnessAsked):
             self._process.world.checks.read_asked(self._process, ~event.note.question)
-        super().post(event)
-        self._process.wake_loop()
+        super().post(event, wakes=wakes)
 
 
 class _Links:
@@ -213,23 +138,24 @@ class Process:
         self._beat = Beat(0, 0, 0, 0)
         self.parked: list[Callable[[], None]] = []
         self.links = _Links(self)
-        self.inbox = _Inbox(self)
+        self.mailbox = _Mailbox(self)
         self._loop_awake = False
-        self._deadline_ms = 0
         self._timer_round = 0
         self._armed_us = NEVER
         directory = host.open_directory()
         self.incarnation = directory.identity.incarnation
         self.assembly = Assembly(
-            self._settings(), directory, self.links, self.inbox, self._surroundings(), self._inform
+            self._settings(),
+            directory,
+            self.links,
+            self.mailbox,
+            self._surroundings(),
+            self._inform,
         )
         self._draw_long_writes()
-        self.mailbox = ServerMailbox(self.assembly, self.links, self.fail, host.clock.seconds)
         self.world.checks.opened(self)
         host.clock.on_change = lambda: self._arm(anew=True)
-        self.assembly.start()
-        self._deadline_ms = self.assembly.core.deadline_ms
-        self._arm()
+        self.wake_loop()
         self.after(SWEEP_US, self._sweep)
         if self.world.swarm.checkpoint_us and not self.assembly.is_witness:
             self._checkpoint_later()
@@ -289,9 +215,6 @@ class Process:
             rng=Random(random.getrandbits(64)),
             randomness=random,
             new_cluster_id=lambda: f"{random.getrandbits(128):032x}",
-            new_worker=lambda name, on_failure, after_batch=None: _Worker(
-                self, name, on_failure, after_batch
-            ),
             tell_readers=self.links.tell_readers,
             removed=self._removed,
             dismiss=self._dismiss,
@@ -403,14 +326,42 @@ class Process:
             self.after(self.random.randint(0, self.world.swarm.task_us), self._loop)
 
     def _loop(self) -> None:
-        self._loop_awake = False
-        self._deadline_ms = self.assembly.advance()
-        self.world.checks.advanced(self)
-        self._arm()
+        """``ServerLoop._loop``, once."""
+        self._loop_awake, mailbox = False, self.mailbox
+        mailbox.note_awake()
+        if mailbox.tick_at <= mailbox.clock():
+            mailbox.tick_at = inf
+            mailbox.tick()
+        self.assembly.turn(self._run_step)
+        if mailbox.fall_asleep():
+            self._arm()
+        else:
+            self.wake_loop()
+
+    def _run_step(self, lane: Lane, finish: Finish) -> bool:
+        random = self.random
+        is_log = lane is self.mailbox.log
+        step = partial(
+            self._write if is_log else Lane.run, lane, finish, random.choice((1, 4, 256))
+        )
+        if is_log or random.random() < LONG_STEPS:
+            self.after(random.randint(0, self.world.swarm.task_us), step)
+        else:
+            step()
+        return True
+
+    def _write(self, lane: Lane, sync: Finish, count: int) -> None:
+        """Run a step of the log, in which time passes between the writes and their sync."""
+        for _ in range(min(count, len(lane._tasks))):
+            lane._tasks.popleft()()
+        # A disk does not wait longer because its host is slow.
+        end = partial(self.run, partial(lane.run, sync, 0))
+        self.world.scheduler.after(self.host.sync_delay_us(), end)
 
     def _arm(self, anew: bool = False) -> None:
-        """A tick comes when the host's clock shows the deadline; like ``Timer``, late or never."""
-        when_us = self.host.clock.when(self._deadline_ms * 1000)
+        """The loop wakes when the host's clock shows the end of its sleep: late, or never."""
+        until = self.mailbox.sleeps_until
+        when_us = self.host.clock.when(ceil(until * US) + 1) if abs(until) < inf else None
         if when_us is None or not self.alive:
             self._armed_us = NEVER
         elif when_us < self._armed_us or anew:
@@ -423,26 +374,22 @@ class Process:
         if this_round != self._timer_round:
             return
         self._armed_us = NEVER
-        if self.host.clock.now_us() < self._deadline_ms * 1000:
-            self._arm()
-        else:
-            self.run(lambda: self.inbox.post(Tick(self.assembly.now_ms)))
+        self.run(self.wake_loop)
 
     def _sweep(self) -> None:
         self.assembly.sweep()
-        self.mailbox.sweep()
         self.after(SWEEP_US, self._sweep)
 
     # ----------------------------------------------------------------- mailbox
 
     def deliver(self, data: bytes) -> None:
-        self.run(lambda: self.inbox.post_from_peer(FromPeer(data)))
+        self.run(lambda: self.mailbox.deliver(data))
 
     def submit(self, gateway: int, data: bytes, stream: int = 0, number: int = 0) -> None:
         self.run(lambda: self.mailbox.submit(gateway, data, stream, number))
 
     def post(self, event: Any) -> None:
-        self.run(lambda: self.inbox.post(event))
+        self.run(lambda: self.mailbox.post(event))
 
     def meet(self, other: Process) -> None:
         """A new life of another server."""
@@ -467,7 +414,7 @@ class Process:
             peers = tuple(other.assembly.sender.known_directories.items())
             place = Place(address_of(server_id), directory)
             witness = other.assembly.is_witness
-            self.inbox.post(PeerMet(server_id, life, place, peers, peer_format, witness=witness))
+            self.mailbox.post(PeerMet(server_id, life, place, peers, peer_format, witness=witness))
 
     def lost(self, other: Process) -> None:
         """A life of another server has ended; as ``Transport._gone``."""
@@ -496,21 +443,15 @@ class Process:
 
         def tell() -> None:
             address = f"gateway {gateway.home}"
-            self.inbox.post(GatewayMet(gateway.home, address, key=gateway.key))
+            self.mailbox.post(GatewayMet(gateway.home, address, key=gateway.key))
             self.assembly.announce_again()
-            self.inbox.post(Tick(self.assembly.now_ms))
+            self.mailbox.tick()
 
         self.run(tell)
 
     def gateway_down(self, key: int) -> None:
         self.links.gateways.pop(key, None)
-
-        def tell() -> None:
-            self.mailbox.forget(key)
-            self.assembly.executor.transactions.close_clients(key)
-            self.inbox.post(GatewayGone(key))
-
-        self.run(tell)
+        self.run(lambda: self.assembly.forget_gateway(key))
 
     def _inform(self, request: Request) -> Reply:
         assert isinstance(request, RaftInfo)

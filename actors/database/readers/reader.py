@@ -71,7 +71,7 @@ class Reader:
     Args:
         disk: the server's data directory, which is only read.
         send: takes a message for the server, from any thread.
-        new_worker: makes a worker (``server/worker.py``) with the given ``after_batch``.
+        new_worker: makes a lane (``server/mailbox.py``) whose steps end with the given function.
     """
 
     def __init__(

@@ -2,8 +2,8 @@
 
 A server listens (``connection.py`` says where) and connects to each server that is introduced to
 it. A channel between two servers carries messages one way, from the one that connected; one with a
-gateway, which always is the one that connects, carries requests and replies. Its threads
-(``receiver_threads.py``) hand what comes to the same mailbox as Ray's threads do.
+gateway, which always is the one that connects, carries requests and replies. After the handshake,
+the server loop itself receives (``poller.py``), into the same mailbox as Ray's threads do.
 
 Nothing rests on a channel. While there is none, Ray calls carry the messages; when one breaks, Raft
 repeats what it lost, a gateway sends its requests again (``message_order.py``), and this server its
@@ -46,7 +46,7 @@ from rayft.actors.database.rpc.frames import (
     encode_frame,
 )
 from rayft.actors.database.rpc.message_order import Unacknowledged
-from rayft.actors.database.rpc.receiver_threads import receive_all
+from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, lost_replies
 
 __all__ = ["Channels", "Mailbox", "receive_frames"]
@@ -81,9 +81,6 @@ class Mailbox(Protocol):
 
     def taken(self, gateway: int) -> int:
         """The number up to which that gateway's messages have been taken."""
-
-    def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
-        """Send replies again whose channel has broken."""
 
     def unreachable(self, peer: int) -> None:
         """Report that messages to another server may have been lost."""
@@ -136,12 +133,20 @@ class _GatewayChannel:
 class Channels:
     """A server's direct connections to other servers and to gateways.
 
-    Call ``listen`` first. After that, any thread may call all methods.
+    Any thread may call all methods. ``resend`` takes the replies whose channel has broken.
     """
 
-    def __init__(self, server_id: int) -> None:
+    def __init__(
+        self,
+        server_id: int,
+        mailbox: Mailbox,
+        poller: Poller,
+        resend: Callable[[int, Sequence[Reply]], None],
+    ) -> None:
         self._server_id = server_id
-        self._mailbox: Mailbox
+        self._mailbox = mailbox
+        self._poller = poller
+        self._resend = resend
         self.secret = secrets.token_bytes(SECRET_BYTES)
         # Takes connections from other Ray clusters, and what proves that they may call.
         self.switchboard: tuple[Callable[[Connection], None], bytes] | None = None
@@ -222,9 +227,8 @@ class Channels:
 
     # ----------------------------------------------------------------- listening
 
-    def listen(self, mailbox: Mailbox, host: str, port: int) -> None:
+    def listen(self, host: str, port: int) -> None:
         """Listen for processes of this host, and, if there is a port, of others."""
-        self._mailbox = mailbox
         if not hasattr(socket, "MSG_DONTWAIT"):  # Windows: Ray calls have to do
             return
         if HAS_UNIX_SOCKETS:
@@ -302,7 +306,7 @@ class Channels:
                 _cut(self._strangers.popleft()[1])
 
     def _serve(self, stranger: tuple[float, socket.socket]) -> None:
-        """Serve an accepted connection, from its handshake to its end."""
+        """Authenticate an accepted connection, and hand it to whoever receives on it."""
         accepted = stranger[1]
         connection = None
         try:
@@ -324,7 +328,7 @@ class Channels:
                 if stranger in self._strangers:
                     self._strangers.remove(stranger)
         if greeting.caller is Caller.SERVER:
-            receive_frames(connection, self._take_from_server)
+            self._poller.add(connection, _cutter(self._take_from_server), connection.release)
         elif greeting.caller is Caller.READER:
             self.serve_reader(greeting.sender, connection)
         elif self.switchboard is not None and greeting.caller is Caller.BRIDGE:
@@ -376,15 +380,29 @@ class Channels:
             if self._gateways.get(key) is channel:
                 del self._gateways[key]
             for replies in channel.broke():
-                self._mailbox.reply(key, replies)
+                self._resend(key, replies)
+            connection.release()
 
-        receive_frames(connection, take, ended)
+        self._poller.add(connection, _cutter(take), ended)
 
 
 def receive_frames(
     connection: Connection, take: Callable[[Frame], None], ended: Callable[[], None] = lambda: None
 ) -> None:
     """Pass a connection's frames to ``take`` until it ends or is malformed, then release it."""
+    take_bytes = _cutter(take)
+    try:
+        while (data := connection.receive()) and take_bytes(data):
+            pass
+    finally:
+        try:
+            ended()
+        finally:
+            connection.release()
+
+
+def _cutter(take: Callable[[Frame], None]) -> Callable[[bytes], bool]:
+    """A function that passes a stream's frames to ``take``, and returns False if one is garbage."""
     reader = FrameReader()
 
     def take_bytes(data: bytes) -> bool:
@@ -396,13 +414,7 @@ def receive_frames(
             return False
         return True
 
-    def release() -> None:
-        try:
-            ended()
-        finally:
-            connection.release()
-
-    receive_all(connection, take_bytes, release)
+    return take_bytes
 
 
 def _cut(accepted: socket.socket) -> None:

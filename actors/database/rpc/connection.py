@@ -243,24 +243,32 @@ class Connection:
 
     def receive(self) -> bytes:
         """Wait for data and return it; b"" once the connection has ended for any reason."""
+        while (data := self._receive(0)) is None:
+            pass
+        return data
+
+    def receive_at_once(self) -> bytes | None:
+        """Like ``receive``, but return None instead of waiting."""
+        return self._receive(socket.MSG_DONTWAIT)
+
+    def _receive(self, flags: int) -> bytes | None:
         if self._rest:
             data, self._rest = self._rest, b""
             return data
-        while True:
-            try:
-                if self._in_bulk:
-                    data = self._socket.recv(BULK_RECEIVE_BYTES)
-                else:
-                    data = bytes(self._buffer[: self._socket.recv_into(self._buffer)])
-                self._in_bulk = len(data) >= RECEIVE_BYTES
-                if not data or self._encryption is None:
-                    return data
-                with self._lock:
-                    data = self._encryption.decrypt(data)
-            except OSError:
-                return b""
-            if data:
+        try:
+            if self._in_bulk:
+                data = self._socket.recv(BULK_RECEIVE_BYTES, flags)
+            else:
+                data = bytes(self._buffer[: self._socket.recv_into(self._buffer, 0, flags)])
+            self._in_bulk = len(data) >= RECEIVE_BYTES
+            if not data or self._encryption is None:
                 return data
+            with self._lock:
+                return self._encryption.decrypt(data) or None
+        except BlockingIOError:
+            return None
+        except OSError:
+            return b""
 
     def send(self, data: bytes) -> bool:
         """Send without blocking. Returns False if the peer is gone, or too far behind."""

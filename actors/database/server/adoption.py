@@ -15,7 +15,7 @@ from contextlib import suppress
 from typing import NamedTuple
 
 from rayft.actors.database.execution.database import Database, Databases
-from rayft.actors.database.server.worker import Task
+from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.actors.database.storage.checkpoint_writer import Written
 from rayft.actors.database.storage.roots import ChangedRoots, Roots

@@ -9,7 +9,6 @@ its own and so runs the very same code.
 
 from __future__ import annotations
 
-import queue
 import random
 import threading
 import uuid
@@ -24,16 +23,18 @@ from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Diverged, Restar
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.readers.link import NewReader
+from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import Sender
 from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, SendNote
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Request
-from rayft.actors.database.server.administration_server import Administrator
+from rayft.actors.database.server.administration_server import Administrator, GatewayGone
 from rayft.actors.database.server.dispatch import Dispatcher
-from rayft.actors.database.server.event_loop import FromPeer, RaftServer
+from rayft.actors.database.server.event_loop import RaftServer
+from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 from rayft.actors.database.server.preferred_leader import PreferredLeader
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
 from rayft.actors.database.server.repair.upkeep import Upkeep
@@ -41,7 +42,6 @@ from rayft.actors.database.server.scrubber import Scrubber
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.server.stall_detector import StallDetector, WritePulse
 from rayft.actors.database.server.threads import LogThread, MachineThread, start_thread
-from rayft.actors.database.server.worker import NewWorker, Worker
 from rayft.actors.database.state_machine.committed_entries import unarchived_log
 from rayft.actors.database.state_machine.divergence import DigestWatch, Divergence
 from rayft.actors.database.state_machine.replica import Replica
@@ -64,12 +64,11 @@ from rayft.actors.raft.config import CoreConfig, Randomness
 from rayft.actors.raft.core import RaftCore
 from rayft.actors.raft.log import RaftLog
 from rayft.actors.raft.membership import Membership
-from rayft.actors.raft.messages import Applied
 from rayft.actors.raft.ready import Restored, Role, SnapshotMark
 from rayft.graph.engine import Engine
 from rayft.graph.values.temporal.values import date_time_of
 
-__all__ = ["Assembly", "Directory", "Inbox", "Links", "Surroundings"]
+__all__ = ["Assembly", "Directory", "Links", "Surroundings"]
 
 
 class Directory(Protocol):
@@ -116,7 +115,6 @@ class Surroundings(Runtime):
     fail: Callable[[BaseException], None]
     randomness: Randomness = field(default_factory=random.Random)  # for election time-outs
     new_cluster_id: Callable[[], str] = lambda: uuid.uuid4().hex
-    new_worker: NewWorker = Worker
     spawn: Callable[[str, Callable[[], None]], None] = start_thread
     tell_readers: Callable[[int, tuple[int, ...]], None] = lambda term, readers: None
     tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
@@ -131,57 +129,8 @@ class Surroundings(Runtime):
     cores: int = 1  # that the servers of this machine may use together
 
 
-class Inbox:
-    """The server loop's queue of events. Messages of peers are dropped when it is full.
-
-    ``posted`` is called after each event, by the thread that has posted it.
-    """
-
-    def __init__(self) -> None:
-        self.posted: Callable[[], None] = lambda: None
-        self._queue: queue.SimpleQueue[Any] = queue.SimpleQueue()
-        self.is_empty: Callable[[], bool] = self._queue.empty
-        self._applied = 0  # written by the machine's thread alone
-        self._applied_reported = 0
-        self._came_bytes = self._taken_bytes = 0  # of messages; each has one thread that writes it
-
-    def post_applied(self, index: int) -> None:
-        """Report the state machine's applied index, without waking the server loop.
-
-        The loop takes it along with the next event, which a heartbeat brings soon.
-        """
-        self._applied = index
-
-    def post(self, event: Any) -> None:
-        self._queue.put(event)
-        self.posted()
-
-    def post_from_peer(self, event: FromPeer) -> None:
-        if (
-            self._queue.qsize() < limits.INBOX_MESSAGES_MAX
-            and self._came_bytes - self._taken_bytes < limits.INBOX_BYTES_MAX
-        ):
-            self._came_bytes += len(event.data)
-            self.post(event)
-
-    def take(self) -> list[Any]:
-        """Wait for an event, and return all that are queued."""
-        events = [self._queue.get()]
-        while not self._queue.empty():
-            events.append(self._queue.get())
-        for event in events:
-            if type(event) is FromPeer:
-                self._taken_bytes += len(event.data)
-        # Read after the queue, so that an event never arrives before the index that it depends on.
-        applied = self._applied
-        if applied != self._applied_reported:
-            self._applied_reported = applied
-            events.insert(0, Applied(applied))
-        return events
-
-
 class Assembly:
-    """The parts of one server. ``advance`` belongs to one thread, the server loop.
+    """The parts of one server. ``turn`` belongs to the server loop.
 
     The assembly is also the state machine's ``Host``.
 
@@ -194,7 +143,7 @@ class Assembly:
         settings: ServerSettings,
         directory: Directory,
         links: Links,
-        inbox: Inbox,
+        mailbox: Mailbox,
         surroundings: Surroundings,
         inform: Callable[[Request], Reply],
     ) -> None:
@@ -203,7 +152,9 @@ class Assembly:
         self.replication_timeout_s = settings.replication_timeout_ms / 1000
         self.directory = directory
         self._links = links
-        self.inbox = inbox
+        self.mailbox = mailbox
+        self.post, self.post_applied = mailbox.post, mailbox.post_applied
+        self.submit = mailbox.machine.submit
         self._around = surroundings
         self._leader_logged = -1  # the last that the log has
         self._announced: Any = None
@@ -217,6 +168,13 @@ class Assembly:
         self._watch_files()
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
+        # Writes go first, so that the followers and the disk work beside the small statements.
+        self._steps: Sequence[tuple[Lane, Finish]] = (
+            (mailbox.requests, self._dispatch),
+            (mailbox.machine, self.machine_thread.turn),
+            (mailbox.log, self.log_thread.sync),
+            (mailbox.statements, self.executor.scheduler.flush),
+        )
 
     @property
     def now_ms(self) -> int:
@@ -397,11 +355,14 @@ class Assembly:
         return CoreConfig(settings.server_id, settings.voters, **fields)
 
     def _build(self, inform: Callable[[Request], Reply]) -> None:
-        settings, around, inbox = self.settings, self._around, self.inbox
+        settings, around, mailbox = self.settings, self._around, self.mailbox
         identity = self.directory.identity
-        self.short_lane = around.new_worker("statements", around.fail, self._flush_replies)
         self.executor = Executor(
-            around, self._links.reply, self.short_lane.submit, settings.queries, around.new_engine
+            around,
+            self._links.reply,
+            mailbox.statements.submit,
+            settings.queries,
+            around.new_engine,
         )
         self._share_machine()
         watch = DigestWatch(
@@ -419,11 +380,10 @@ class Assembly:
         self.machine_thread = MachineThread(
             self.machine,
             self.snapshots,
-            inbox.post,
+            mailbox,
             around.fail,
             threshold=settings.log_size_snapshot_threshold,
             snapshot_index=self.replica.applied_index,
-            new_worker=around.new_worker,
             spawn=around.spawn,
             clock=around.clock,
             thread_time=around.thread_time,
@@ -433,14 +393,7 @@ class Assembly:
         )
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
-        self.log_thread = LogThread(
-            self.wal,
-            self.snapshots,
-            inbox.post,
-            self.machine_thread.install,
-            around.fail,
-            new_worker=around.new_worker,
-        )
+        self.log_thread = LogThread(self.wal, self.snapshots, mailbox, self.machine_thread.install)
         self._build_loop(identity)
         has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
         new_reader = around.new_reader if has_files else None
@@ -452,9 +405,6 @@ class Assembly:
         servers = servers_on_host(self.core.membership, self.server_id, self.settings.address)
         self.executor.memory.share_machine(servers)
         return servers
-
-    def _flush_replies(self) -> float:
-        return self.executor.scheduler.flush()
 
     def _begin_without_graph(self) -> None:
         """Finish setting up the state machine of a witness, or of a server in quarantine."""
@@ -469,7 +419,7 @@ class Assembly:
         return WitnessMachine if self.is_witness else StateMachine
 
     def _build_loop(self, identity: Identity) -> None:
-        settings, inbox = self.settings, self.inbox
+        settings = self.settings
         self.sender = Sender(
             settings.server_id,
             identity.incarnation,
@@ -488,7 +438,7 @@ class Assembly:
             silent_ms=settings.election_timeout_max_ms,
             unhealthy=lambda: self.machine.unhealthy(),
             has_users=lambda: len(self.replica.users) > 0,
-            send=lambda peer, note: inbox.post(SendNote(peer, note)),
+            send=lambda peer, note: self.post(SendNote(peer, note)),
             preferred=PreferredLeader(
                 settings.preferred_leaders,
                 settings.election_timeout_max_ms,
@@ -507,15 +457,6 @@ class Assembly:
         )
 
     # ----------------------------------------------------------------- state_machine.host.Host
-
-    def post(self, event: Any) -> None:
-        self.inbox.post(event)
-
-    def post_applied(self, index: int) -> None:
-        self.inbox.post_applied(index)
-
-    def submit(self, task: Task) -> None:
-        self.machine_thread.worker.submit(task)
 
     def leased_index(self) -> int:
         return self.core.leased_index(self.now_ms)
@@ -556,21 +497,45 @@ class Assembly:
 
     # ----------------------------------------------------------------- running
 
-    def start(self) -> None:
-        self.log_thread.start()
-        self.machine_thread.start()
-        self.short_lane.start()
-
-    def stop(self) -> None:
-        """Stop the threads after their queued tasks. What was acknowledged is durable already."""
+    def close(self) -> None:
+        """End the readers and close the log, after the server loop has stopped."""
         self.fleet.stop()
-        self.short_lane.stop()
-        self.machine_thread.stop()
-        self.log_thread.stop()
+        self.log_thread.close()
 
-    def advance(self) -> int:
-        """Wait for events, process all that are queued, and return the next tick's deadline."""
-        events, now_ms, stalls = self.inbox.take(), self.now_ms, self._stalls
+    def turn(self, run_step: RunStep) -> bool:
+        """Give each lane that has work one step, and the Raft core its events before each.
+
+        Returns False as soon as ``run_step`` does.
+        """
+        mailbox, now = self.mailbox, self._around.clock()
+        for lane, finish in self._steps:
+            if mailbox.events:
+                self._advance()
+            if lane.due <= now and lane.take() and not run_step(lane, finish):
+                return False
+        return True
+
+    def _dispatch(self) -> float:
+        """Dispatch together all requests that a gateway has sent since the last turn."""
+        for gateway, messages in self.mailbox.take_messages().items():
+            batch: list[Request] = []
+            for message in messages:
+                try:
+                    batch += decode_requests(message)
+                except ValueError as error:
+                    log.error("a message of a gateway cannot be read", error=str(error))
+            self.dispatcher.submit(gateway, batch)
+        return 0.0
+
+    def forget_gateway(self, gateway: int) -> None:
+        """End the transactions of a gateway whose process has ended. Any thread may call this."""
+        self.mailbox.requests.submit(partial(self.mailbox.forget, gateway))
+        self.mailbox.requests.submit(partial(self.executor.transactions.close_clients, gateway))
+        self.post(GatewayGone(gateway))
+
+    def _advance(self) -> None:
+        """Step the Raft core with all events, and set the time of the next tick."""
+        events, now_ms, stalls = self.mailbox.take_events(), self.now_ms, self._stalls
         if stalls is not None:
             stalls.begin_turn(events, now_ms)
         if self.server.advance(events, now_ms):
@@ -580,7 +545,7 @@ class Assembly:
             self._announce()
         self.machine.reading.shed()  # heartbeats come far more often than sweeps
         deadline_ms = self.server.deadline_ms
-        return deadline_ms if stalls is None else stalls.end_turn(deadline_ms)
+        self.mailbox.tick_at = (stalls.end_turn(deadline_ms) if stalls else deadline_ms) / 1000
 
     def _become(self, witness: bool) -> None:
         """Become a witness or a full server, as the leader asks before it adds this server."""
@@ -602,11 +567,12 @@ class Assembly:
         self.fleet.sweep(self._share_machine())
         self.machine.reading.shed()
         self.reclaimer.sweep()
-        self.machine_thread.worker.submit(self._scrubber.sweep)
+        self.submit(self._scrubber.sweep)
         if self.case is None:
-            self.machine_thread.worker.submit(self.upkeep.sweep)
-        self.machine_thread.worker.submit(partial(self.machine.sweep, self._around.clock()))
-        self.machine_thread.worker.submit(self.machine_thread.save_neighbours)
+            self.submit(self.upkeep.sweep)
+        self.submit(partial(self.machine.sweep, self._around.clock()))
+        self.submit(self.machine_thread.save_neighbours)
+        self.mailbox.requests.submit(self.mailbox.skip_missing)
         self._unheard_due = True
         self._tell_connected()
 
@@ -615,7 +581,7 @@ class Assembly:
         leader = self.core.leader
         if leader not in (0, self.settings.server_id):
             unapplied = self.core.commit_index - self.core.applied_index
-            self.inbox.post(SendNote(leader, Connected(self._links.connected(), unapplied)))
+            self.post(SendNote(leader, Connected(self._links.connected(), unapplied)))
 
     def _announce(self) -> None:
         core = self.core

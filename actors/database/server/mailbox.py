@@ -1,95 +1,203 @@
-"""Where a server's messages arrive, whether by a Ray call or through a channel.
+"""A server's one mailbox. Channels, Ray calls, the program itself and the simulator all lead here.
 
-Each call only puts something into a queue and returns. Those of a gateway are put into their order
-first (``message_order.py``), because they may come both ways.
+It has the events of the Raft core, and a *lane* of tasks for each other part of the server. The
+server loop takes them in turns (``Assembly.turn``). Nothing here starts a thread or waits. One lock
+guards all fields, and whoever brings work wakes the loop only if it would sleep for too long.
 """
 
 from __future__ import annotations
 
 import threading
-import time
-from collections.abc import Callable, Sequence
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from math import inf
+from typing import Any
 
-from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.codec import decode_requests
+from rayft.actors.base import limits
+from rayft.actors.base.clock import server_clock
+from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.message_order import Receiver
-from rayft.actors.database.rpc.replies import Reply
-from rayft.actors.database.server.assembly import Assembly, Links
 from rayft.actors.database.server.event_loop import FromPeer
-from rayft.actors.raft.messages import Tick, Unreachable
+from rayft.actors.raft.messages import Applied, Tick, Unreachable
 
-__all__ = ["ServerMailbox"]
+__all__ = ["Finish", "Lane", "Mailbox", "RunStep"]
+
+# A step takes no further task after so long, so that the other lanes have their turn.
+STEP_SECONDS_MAX = 0.003
+STEP_TASKS_MAX = 256
+PUT_OFF_SECONDS = 0.5
+_NOW = -inf
+
+# Ends each step of a lane. Returns the seconds after which it wants a step without tasks, or 0.
+Finish = Callable[[], float]
+# Runs a step of a lane that was taken. Returns False if the loop has gone on without the caller.
+RunStep = Callable[["Lane", Finish], bool]
 
 
-class ServerMailbox:
-    """Receives the messages of servers and gateways. Any thread may call it.
+class Lane:
+    """The tasks of one part of a server, which run in their order, in one thread at a time."""
 
-    ``fail`` ends the process, and ``clock`` returns monotonic seconds.
+    __slots__ = ("_mailbox", "_tasks", "due", "is_taken", "name")
+
+    def __init__(self, name: str, mailbox: Mailbox) -> None:
+        self.name = name
+        self.due = inf  # when the next step is wanted
+        self.is_taken = False  # for a step that has not ended
+        self._mailbox = mailbox
+        self._tasks: deque[Task] = deque()
+
+    def submit(self, task: Task, due: float = _NOW) -> None:
+        """Queue a task. Any thread may call this."""
+        mailbox = self._mailbox
+        with mailbox.lock:
+            self._tasks.append(task)
+            self.due = min(self.due, due)
+            wakes = due < mailbox.sleeps_until and not self.is_taken
+        if wakes:
+            mailbox.wake()
+
+    def submit_later(self, task: Task) -> None:
+        """Queue a task that may wait ``PUT_OFF_SECONDS``, or until an urgent one follows it."""
+        self.submit(task, self._mailbox.clock() + PUT_OFF_SECONDS)
+
+    def take(self) -> bool:
+        """Reserve the lane for one call of ``run``, unless a step is under way."""
+        with self._mailbox.lock:
+            was_taken, self.is_taken = self.is_taken, True
+        return not was_taken
+
+    def run(self, finish: Finish, count: int = STEP_TASKS_MAX) -> None:
+        """Run a step: at most ``count`` tasks, and ``finish``. After an error no step follows."""
+        mailbox, tasks = self._mailbox, self._tasks
+        clock = mailbox.clock
+        end = clock() + STEP_SECONDS_MAX
+        while tasks and count and clock() < end:
+            tasks.popleft()()
+            count -= 1
+        with mailbox.lock:
+            self.due = _NOW if tasks else inf
+        wait = finish()
+        with mailbox.lock:
+            self.is_taken = False
+            if wait:
+                self.due = min(self.due, clock() + wait)
+            wakes = (_NOW if mailbox.events else self.due) < mailbox.sleeps_until
+        if wakes:
+            mailbox.wake()
+
+
+class Mailbox:
+    """Everything that waits for the server loop. Any thread may bring something.
+
+    ``wake`` ends the loop's sleep, and ``clock`` returns monotonic seconds.
     """
 
-    def __init__(
-        self,
-        assembly: Assembly,
-        links: Links,
-        fail: Callable[[BaseException], None],
-        clock: Callable[[], float] = time.monotonic,
-    ) -> None:
-        self._assembly = assembly
-        self._links = links
-        self._fail = fail
-        self._clock = clock
-        self._lock = threading.Lock()  # the dispatcher is for one thread at a time
+    def __init__(self, wake: Callable[[], None], clock: Callable[[], float] = server_clock) -> None:
+        self.clock = clock
+        self.lock = threading.Lock()
+        self.requests = Lane("requests", self)
+        self.machine = Lane("machine", self)
+        self.log = Lane("log", self)
+        self.statements = Lane("statements", self)
+        self.lanes = self.requests, self.machine, self.log, self.statements
+        self.events: list[Any] = []
+        self.sleeps_until = _NOW  # ``_NOW`` while the loop is awake, or has been woken
+        self.tick_at = _NOW  # the Raft core's deadline, which belongs to the loop
+        self._wake = wake
+        self._peer_bytes = 0  # in ``events``
+        self._applied = self._applied_taken = 0
+        # These belong to the lane of requests.
         self._receivers: dict[int, Receiver] = {}
+        self._messages: dict[int, list[bytes]] = {}
+
+    # ----------------------------------------------------------------- the loop's side
+
+    def fall_asleep(self) -> float:
+        """Return for how many seconds the loop has nothing to do, unless it is woken."""
+        with self.lock:
+            until = _NOW if self.events else self.tick_at
+            for lane in self.lanes:
+                if lane.due < until and not lane.is_taken:
+                    until = lane.due
+            self.sleeps_until = until
+        return max(until - self.clock(), 0.0)
+
+    def note_awake(self) -> None:
+        with self.lock:
+            self.sleeps_until = _NOW
+
+    def wake(self) -> None:
+        self.note_awake()
+        self._wake()
+
+    def take_events(self) -> list[Any]:
+        """Remove and return the Raft core's events, after the applied index that they may need."""
+        with self.lock:
+            events, self.events, self._peer_bytes = self.events, [], 0
+            if self._applied != self._applied_taken:
+                self._applied_taken = self._applied
+                events.insert(0, Applied(self._applied))
+        return events
+
+    # ----------------------------------------------------------------- for the Raft core
+
+    def post(self, event: Any, *, wakes: bool = True) -> None:
+        """Queue an event. Without ``wakes``, it may wait for the end of the caller's step."""
+        with self.lock:
+            self.events.append(event)
+            wakes = wakes and self.sleeps_until > _NOW
+        if wakes:
+            self.wake()
+
+    def post_applied(self, index: int) -> None:
+        """Report the applied index. It goes with the next event, which a heartbeat brings soon."""
+        with self.lock:
+            self._applied = index
 
     def tick(self) -> None:
-        """Post a ``Tick`` to the server loop, because the Raft core's deadline has come."""
-        self._assembly.inbox.post(Tick(self._assembly.now_ms))
-
-    # ----------------------------------------------------------------- servers
-
-    def deliver(self, data: bytes) -> None:
-        self._assembly.inbox.post_from_peer(FromPeer(data))
+        self.post(Tick(int(self.clock() * 1000)))
 
     def unreachable(self, peer: int) -> None:
-        self._assembly.inbox.post(Unreachable(peer))
+        self.post(Unreachable(peer))
+
+    def deliver(self, data: bytes) -> None:
+        """Queue a message of another server, or drop it if the mailbox is full."""
+        with self.lock:
+            is_full = len(self.events) >= limits.INBOX_MESSAGES_MAX
+            if is_full or self._peer_bytes >= limits.INBOX_BYTES_MAX:
+                return
+            self._peer_bytes += len(data)
+        self.post(FromPeer(data))
 
     # ----------------------------------------------------------------- gateways
 
     def submit(self, gateway: int, data: bytes, stream: int, number: int) -> None:
-        """Dispatch a gateway's messages in the order of their numbers."""
-        with self._lock:
-            receiver = self._receivers.get(gateway)
-            if receiver is None:
-                receiver = self._receivers[gateway] = Receiver()
-            for message in receiver.take(stream, number, data, self._clock()):
-                self._dispatch(gateway, message)
+        """Queue a gateway's numbered message, which may come by two ways (``message_order.py``)."""
+        self.requests.submit(partial(self._order, gateway, data, stream, number))
 
     def taken(self, gateway: int) -> int:
+        """The number up to which a gateway's messages have been taken."""
         receiver = self._receivers.get(gateway)
         return receiver.taken if receiver is not None else 0
 
-    def sweep(self) -> None:
-        """Dispatch the messages that have waited too long for a missing earlier one."""
-        now = self._clock()
-        for gateway, receiver in list(self._receivers.items()):
-            with self._lock:
-                for message in receiver.sweep(now):
-                    self._dispatch(gateway, message)
+    def _order(self, gateway: int, data: bytes, stream: int, number: int) -> None:
+        if (receiver := self._receivers.get(gateway)) is None:
+            receiver = self._receivers[gateway] = Receiver()
+        due = receiver.take(stream, number, data, self.clock())
+        self._messages.setdefault(gateway, []).extend(due)
+
+    def take_messages(self) -> dict[int, list[bytes]]:
+        """Remove and return each gateway's messages that are in order, in the lane of requests."""
+        messages, self._messages = self._messages, {}
+        return messages
+
+    def skip_missing(self) -> None:
+        """Give up on messages that others have long waited for, in the lane of requests."""
+        for gateway, receiver in self._receivers.items():
+            self._messages.setdefault(gateway, []).extend(receiver.sweep(self.clock()))
 
     def forget(self, gateway: int) -> None:
-        """Drop the ordering state of a gateway that has ended."""
+        """Drop the messages of a gateway that has ended, in the lane of requests."""
         self._receivers.pop(gateway, None)
-
-    def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
-        self._links.reply(gateway, replies)
-
-    def _dispatch(self, gateway: int, data: bytes) -> None:
-        try:
-            requests = decode_requests(data)
-        except ValueError as error:
-            log.error("a message of a gateway cannot be read", error=str(error))
-            return
-        try:
-            self._assembly.dispatcher.submit(gateway, requests)
-        except BaseException as error:
-            self._fail(error)
+        self._messages.pop(gateway, None)

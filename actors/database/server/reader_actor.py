@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import suppress
+from math import inf
 from pathlib import Path
 from typing import NoReturn
 
@@ -24,7 +25,7 @@ from rayft.actors.database.readers.reader import Reader
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.dial import dial
 from rayft.actors.database.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
-from rayft.actors.database.server.worker import Worker
+from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.platform.process_memory import RealMemory
 from rayft.graph.storage.base.copies import COPIES
@@ -89,16 +90,31 @@ def _assemble(connection: Connection, directory: Path, settings: QuerySettings) 
         if not connection.send(encode_frame(FrameKind.READER, pid, 0, data)):
             connection.close()
 
-    def new_worker(after_batch: Callable[[], float]) -> Worker:
-        worker = Worker("follower", _fail, after_batch)
-        worker.start()
-        return worker
-
-    reader = Reader(FileDisk(directory), settings, runtime, send, new_worker, engine_with_tasks())
+    reader = Reader(FileDisk(directory), settings, runtime, send, _new_worker, engine_with_tasks())
     SPARE_MEMORY.has_room = reader.executor.memory.can_spare
     DECODED.bytes_max = COPIES.bytes_max = DECODED_BYTES_MAX
     threads.start()
     return reader
+
+
+def _new_worker(finish: Finish) -> Lane:
+    """A lane that a thread of its own works off."""
+    woken = threading.Semaphore(0)
+    mailbox = Mailbox(woken.release)
+    mailbox.tick_at = inf
+
+    def follow() -> None:
+        try:
+            while True:
+                if seconds := mailbox.fall_asleep():
+                    woken.acquire(timeout=min(seconds, threading.TIMEOUT_MAX))
+                mailbox.note_awake()
+                mailbox.machine.run(finish)
+        except BaseException as error:
+            _fail(error)
+
+    threading.Thread(target=follow, name="follower", daemon=True).start()
+    return mailbox.machine
 
 
 def _receive(connection: Connection, reader: Reader) -> None:

@@ -131,17 +131,17 @@ class Reclaimer:
         self._limit_cache()
         self._pool.sweep(self._machine.replica.applied_index)
         if self._last_index:
-            self._thread.worker.submit(self._take_last_checkpoint)
+            self._thread.lane.submit(self._take_last_checkpoint)
         if self._compacting or self._freeing:
             return
         self._freeing = [self._asking.popleft() for _ in range(len(self._asking))]
         self._compacting = True
-        self._thread.worker.submit(partial(self._compact, thorough=bool(self._freeing)))
+        self._thread.lane.submit(partial(self._compact, thorough=bool(self._freeing)))
 
     def _finish_freeing(self) -> None:
         if not self._freed:  # the server loop cuts the log meanwhile
             self._freed = self._compacting = True
-            self._thread.worker.submit(self._close_branches)
+            self._thread.lane.submit(self._close_branches)
             return
         DECODED.clear()
         COPIES.clear()
@@ -266,7 +266,7 @@ class Reclaimer:
                 self._machine.replica.databases.uncompacted[database] = None
             self._compact(thorough=frees)
 
-        self._thread.worker.submit(adopt)
+        self._thread.lane.submit(adopt)
 
     def _has_grown(self) -> bool:
         """Whether data has taken so much of its room that a checkpoint should free it."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 
-from rayft.actors.database.server.worker import Task
+from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.storage.block_directory import BlockDirectory
 from rayft.graph.errors import CorruptionError
 

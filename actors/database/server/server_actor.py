@@ -4,12 +4,12 @@ Everything reaches the server as an actor call that only puts something into a q
 
     deliver    messages of other servers          own thread, so that they never wait for clients
     submit     requests of gateways               parsed and sorted (``dispatch.py``)
-    tick       the timer's (``timer.py``), when the core's deadline has come
+    tick       the server loop's own, when the core's deadline has come
     introduce  a new server or gateway, or a new incarnation of one
     watch      returns when the server stops; ends in an error when its process dies
     refused    a member says that this server must not take part, and why
 
-All of the first three go into the same ``ServerMailbox``. Without ``--transport=ray``, the first
+All of the first three go into the same ``Mailbox``. Without ``--transport=ray``, the first
 two get there through channels (``actors/database/rpc/channels.py``), and the timer needs no call.
 
 Calls between servers are one-way: nobody waits for an answer, and a message that is lost is sent

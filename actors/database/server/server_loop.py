@@ -1,85 +1,138 @@
-"""Runs the server loop in whichever thread brings an event, if the loop is idle.
+"""The thread of the server loop: it waits for sockets, the mailbox and the timer, and takes turns.
 
-To wake another thread takes longer than most events do, and a read that waits for a majority passes
-through the loop three times, twice on the leader and once on a follower. So the thread that has put
-an event into the inbox takes the loop's place for a few turns. Only one thread is in the loop at a
-time; whoever finds it busy goes on, because the thread inside looks into the inbox again. The
-loop's own thread does what is left when there is more to do than that.
+The log's steps wait for the disk, so a spare thread runs them. All other steps run in the loop.
+Nobody knows beforehand which of them is long: a trigger may block, and an entry may have a million
+rows. So a step that outlasts ``PATIENCE_SECONDS`` keeps its thread, and a spare thread goes on with
+the loop, as Go's scheduler does with a blocked system call. The step's lane waits for its end.
 """
 
 from __future__ import annotations
 
 import queue
 import threading
+import time
 from collections.abc import Callable
+from functools import partial
+from math import inf
 
 from rayft.actors.base.logs import new_thread
+from rayft.actors.database.execution.runtime import Task
+from rayft.actors.database.rpc.poller import Poller
+from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 
-__all__ = ["ServerLoop"]
+__all__ = ["ServerLoop", "run_here"]
 
-# The most turns that a thread runs after posting an event, since it has other work.
-TURNS_MAX = 4
+# A tenth of a heartbeat interval, and some times what a batch of small writes takes.
+PATIENCE_SECONDS = 0.01
+STOP_SECONDS_MAX = 10.0
+
+
+def run_here(lane: Lane, finish: Finish) -> bool:
+    """The ``RunStep`` of a loop that has no spare threads."""
+    lane.run(finish)
+    return True
 
 
 class ServerLoop:
-    """Lets one thread at a time run the server loop.
+    """Calls ``turn``, in one thread at a time, whenever the mailbox has something.
 
-    ``advance`` processes all waiting events, and is called only if ``is_empty`` says that there are
-    some. ``fail`` receives an exception and ends the process. Once the event ``ended`` is set, no
-    further turn begins.
+    ``tick`` has a ``Tick`` sent to the mailbox. ``fail`` takes an error, and ends the process or
+    sets ``ended``, after which no turn begins.
     """
 
     def __init__(
         self,
-        advance: Callable[[], None],
-        is_empty: Callable[[], bool],
+        mailbox: Mailbox,
+        poller: Poller,
+        turn: Callable[[RunStep], bool],
+        tick: Task,
         fail: Callable[[BaseException], None],
         ended: threading.Event,
     ) -> None:
-        self._advance = advance
-        self._is_empty = is_empty
+        self._mailbox = mailbox
+        self._poller = poller
+        self._turn = turn
+        self._tick = tick
         self._fail = fail
-        self._inside = threading.Lock()
         self._ended = ended
-        self._calls: queue.SimpleQueue[None] = queue.SimpleQueue()
-        self._is_called = False
+        self._jobs: queue.SimpleQueue[Task | None] = queue.SimpleQueue()  # for the spare threads
+        self._threads = [new_thread("server", self._serve) for _ in range(len(mailbox.lanes) + 1)]
+        self._lock = threading.Lock()  # of the rest
+        self._began = threading.Condition(self._lock)
+        self._step: Lane | None = None  # whose step the loop's thread is running
+        self._began_at = -inf  # of the last step
+        self._is_watched = True
 
     def start(self) -> None:
-        """Start the loop's own thread, which first takes the events that are already queued."""
-        new_thread("server", self._run).start()
-        self._calls.put(None)
+        self._jobs.put(self._loop)
+        for thread in (*self._threads, new_thread("watch-steps", self._watch)):
+            thread.start()
 
     def stop(self) -> None:
-        """End the loop and its thread, and wait for the turn that is under way."""
-        self._ended.set()
-        with self._inside:
-            self._calls.put(None)
+        """End the threads. Unless the server has ended before, take a last turn for what waits."""
+        with self._lock:
+            is_sound = not self._ended.is_set()
+            self._ended.set()
+            self._began.notify()
+        self._poller.wake()
+        deadline = time.monotonic() + STOP_SECONDS_MAX
+        for _ in self._threads:
+            self._jobs.put(None)
+        for thread in self._threads:
+            thread.join(max(deadline - time.monotonic(), 0.0))
+        if is_sound and not self.is_running():
+            self._guard(partial(self._turn, run_here))
 
-    def posted(self) -> None:
-        """Run the loop for a new event unless it is running. Any thread may call this."""
-        for _ in range(TURNS_MAX):
-            if self._is_empty() or not self._turn(wait=False):
-                return
-        if not self._is_empty() and not self._is_called:
-            self._is_called = True
-            self._calls.put(None)
+    def is_running(self) -> bool:
+        """Whether any thread of the loop has not ended."""
+        return any(thread.is_alive() for thread in self._threads)
 
-    def _turn(self, *, wait: bool) -> bool:
-        """Run one turn of the loop. Returns False if another thread is running it."""
-        if not self._inside.acquire(blocking=wait):
-            return False
+    def _serve(self) -> None:
+        for job in iter(self._jobs.get, None):
+            self._guard(job)
+
+    def _guard(self, job: Callable[[], object]) -> None:
         try:
-            if not self._ended.is_set() and not self._is_empty():
-                self._advance()
-        except BaseException as error:
+            job()
+        except BaseException as error:  # a server with a dead part must not look alive
             self._fail(error)
-        finally:
-            self._inside.release()
-        return True
 
-    def _run(self) -> None:
-        while not self._ended.is_set():
-            self._calls.get()
-            self._is_called = False
-            while not self._ended.is_set() and not self._is_empty():
-                self._turn(wait=True)
+    def _loop(self) -> None:
+        mailbox, poller, has_ended = self._mailbox, self._poller, self._ended.is_set
+        while not has_ended():
+            receivers = poller.wait(mailbox.fall_asleep())
+            mailbox.note_awake()
+            for receive in receivers:
+                receive()
+            if mailbox.tick_at <= mailbox.clock():  # behind the heartbeats that came before
+                mailbox.tick_at = inf
+                self._tick()
+            if has_ended() or not self._turn(self._run_step):
+                return
+
+    def _run_step(self, lane: Lane, finish: Finish) -> bool:
+        if lane is self._mailbox.log:
+            self._jobs.put(partial(lane.run, finish))
+            return True
+        with self._lock:
+            self._step, self._began_at = lane, time.monotonic()
+            began_at = self._began_at
+            if not self._is_watched:
+                self._began.notify()
+        lane.run(finish)
+        with self._lock:
+            is_loop = self._step is lane and self._began_at == began_at
+            if is_loop:
+                self._step = None
+        return is_loop and not self._ended.is_set()
+
+    def _watch(self) -> None:
+        """Give the loop to a spare thread whenever a step takes long. Sleep while there is none."""
+        with self._lock:
+            while not self._ended.is_set():
+                left = self._began_at + PATIENCE_SECONDS - time.monotonic()
+                if left <= 0 and self._step is not None:
+                    self._step = None
+                    self._jobs.put(self._loop)
+                self._is_watched = left > 0
+                self._began.wait(left if left > 0 else None)

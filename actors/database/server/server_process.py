@@ -35,29 +35,28 @@ from rayft.actors.database.rpc.bridge import Switchboard, bridge_secret
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.envelope import lost_directory_text
 from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.pulse import Pulse
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.rpc.transport import FOREIGN, LOST, OUTDATED, REMOVED, Transport
 from rayft.actors.database.server.administration_server import (
-    GatewayGone,
     GatewayMet,
     PeerMet,
     PeerRefused,
 )
-from rayft.actors.database.server.assembly import Assembly, Inbox, Surroundings
+from rayft.actors.database.server.assembly import Assembly, Surroundings
 from rayft.actors.database.server.info import raft_info, restarting, server_status, storage_info
-from rayft.actors.database.server.mailbox import ServerMailbox
+from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.reader_launcher import ReaderLauncher
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
-from rayft.actors.database.server.timer import Timer
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.storage.data_directory import DataDirectory, removed_text
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.platform.oom_score import take_oom_score_of_parent
 from rayft.actors.platform.process_memory import RealMemory
-from rayft.actors.raft.messages import PeerDown, TransferLeadership, Unreachable
+from rayft.actors.raft.messages import PeerDown, TransferLeadership
 from rayft.actors.raft.ready import Role
 from rayft.graph import procedure_library  # noqa: F401  # now: an upgrade may replace its files
 from rayft.graph.errors import CorruptionError
@@ -84,7 +83,6 @@ class ServerProcess:
 
     def __init__(self, settings: ServerSettings) -> None:
         self._settings = settings
-        self._inbox = Inbox()
         self._stopping = threading.Event()
         self._incarnation = 0
         self._has_ticked = False  # by a call of the actor
@@ -121,12 +119,19 @@ class ServerProcess:
             and not (self._directory.path / "raft").exists()
         ):
             self._directory.begin_alone()
-        self._channels = Channels(settings.server_id)
+        self._poller = Poller()
+        self._mailbox = Mailbox(self._poller.wake)
+        self._channels = Channels(
+            settings.server_id,
+            self._mailbox,
+            self._poller,
+            lambda *kept: self._transport.reply(*kept),
+        )
         self._transport = Transport(
             settings.server_id,
-            on_down=lambda peer: self._inbox.post(PeerDown(peer)),
-            on_unreachable=lambda peer: self._inbox.post(Unreachable(peer)),
-            on_gateway_down=self._gateway_down,
+            on_down=lambda peer: self._mailbox.post(PeerDown(peer)),
+            on_unreachable=self._mailbox.unreachable,
+            on_gateway_down=lambda gateway: self._assembly.forget_gateway(gateway),
             on_gateway_back=self._announce_again,
             channels=self._channels,
             dials=settings.transport == "sockets",
@@ -153,27 +158,19 @@ class ServerProcess:
             cores=usable_cores(),
         )
         self._assembly = Assembly(
-            settings, self._directory, self._transport, self._inbox, surroundings, self._inform
+            settings, self._directory, self._transport, self._mailbox, surroundings, self._inform
         )
         pool = self._assembly.executor.memory
         SPARE_MEMORY.has_room, SPARE_MEMORY.may_fill_index = pool.can_spare, pool.may_fill_index
-        self._mailbox = ServerMailbox(self._assembly, self._transport, self._fail)
 
     def _begin(self) -> None:
         self._query_threads.start()
-        self._assembly.start()
         self._transport.start()
         self._actor = ray.get_runtime_context().current_actor
-        self._timer = Timer(self._send_tick)
-        self._timer.arm(self._assembly.core.deadline_ms)
-        self._timer.start()
         # No method of the actor: Ray would trace each turn.
-        timer, assembly = self._timer, self._assembly
-        loop = ServerLoop(
-            lambda: timer.arm(assembly.advance()), self._inbox.is_empty, self._fail, self._stopping
-        )
-        self._inbox.posted = loop.posted
-        loop.start()
+        turn, tick = self._assembly.turn, self._send_tick
+        self._loop = ServerLoop(self._mailbox, self._poller, turn, tick, self._fail, self._stopping)
+        self._loop.start()
         threading.Thread(target=self._housekeeping, name="housekeeping", daemon=True).start()
         switchboard = Switchboard(
             self._actor,
@@ -182,7 +179,7 @@ class ServerProcess:
         )
         self._channels.switchboard = switchboard.serve, bridge_secret()
         host = str(ray.util.get_node_ip_address())  # type: ignore[no-untyped-call]
-        self._channels.listen(self._mailbox, host, self._settings.channel_port)
+        self._channels.listen(host, self._settings.channel_port)
         self._incarnation = self._directory.identity.incarnation
 
     def stop(self, hand_over: bool = False) -> None:
@@ -196,8 +193,11 @@ class ServerProcess:
             self._hand_over()
         if not self._stopping.is_set():  # else its threads may have ended
             self._assembly.machine_thread.save_before_end(LAST_SNAPSHOT_SECONDS_MAX)
-        self._stopping.set()
-        self._assembly.stop()
+        self._close()
+
+    def _close(self) -> None:
+        self._loop.stop()
+        self._assembly.close()
 
     def _hand_over(self) -> None:
         core = self._assembly.core
@@ -206,7 +206,7 @@ class ServerProcess:
         for _ in range(HANDOVER_TRIES):
             if core.role is not Role.LEADER or core.membership.voters == (core.server_id,):
                 return
-            self._inbox.post(TransferLeadership(NOBODYS_TOKEN))
+            self._mailbox.post(TransferLeadership(NOBODYS_TOKEN))
             deadline = time.monotonic() + patience_s
             # Until the next leader has been heard: then it has told the gateways, too.
             while time.monotonic() < deadline:
@@ -226,7 +226,7 @@ class ServerProcess:
         self._verdict = {"kind": kind, "reason": reason}
         self._stopping.set()
         # In a thread of its own: it may be the server loop that has found out.
-        threading.Thread(target=self._assembly.stop, name="end", daemon=True).start()
+        threading.Thread(target=self._close, name="end", daemon=True).start()
 
     # ----------------------------------------------------------------- mailbox
 
@@ -257,7 +257,7 @@ class ServerProcess:
                 self._meet_server(newcomer)
             elif newcomer.format >= OLDEST_PEER and self._transport.meet(newcomer):
                 server_id, key = newcomer.server_id, newcomer.key
-                self._inbox.post(GatewayMet(server_id, newcomer.address, newcomer.open, key))
+                self._mailbox.post(GatewayMet(server_id, newcomer.address, newcomer.open, key))
                 self._announce_again()
 
     def _announce_again(self) -> None:
@@ -286,7 +286,7 @@ class ServerProcess:
                 place = Place(newcomer.address, directory)
                 peers, peer_format, version = newcomer.peers, newcomer.format, newcomer.version
                 kind = newcomer.witness
-                self._inbox.post(
+                self._mailbox.post(
                     PeerMet(server_id, incarnation, place, peers, peer_format, version, kind)
                 )
         elif sender.is_stranger(server_id, directory):
@@ -296,7 +296,7 @@ class ServerProcess:
 
     def _refuse(self, newcomer: Introduction, kind: str, reason: str) -> None:
         self._transport.refuse(newcomer, kind, reason)
-        self._inbox.post(PeerRefused(newcomer.server_id, f"a server is refused: {reason}"))
+        self._mailbox.post(PeerRefused(newcomer.server_id, f"a server is refused: {reason}"))
 
     def refused(self, by: int, kind: str, reason: str) -> None:
         """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
@@ -349,7 +349,6 @@ class ServerProcess:
     def _housekeeping(self) -> None:
         while not self._stopping.wait(0.5):
             self._assembly.sweep()
-            self._mailbox.sweep()
             self._channels.sweep()
             if not _alive(self._settings.supervisor_pid):
                 log.warning("the supervisor is gone: stopping")
@@ -374,11 +373,6 @@ class ServerProcess:
         """Stop for good, because this server has applied its own removal."""
         server_id = self._settings.server_id
         self._end(REMOVED, removed_text(server_id, self._settings.directory))
-
-    def _gateway_down(self, gateway: int) -> None:
-        self._mailbox.forget(gateway)
-        self._assembly.executor.transactions.close_clients(gateway)
-        self._inbox.post(GatewayGone(gateway))
 
     def _inform(self, request: Request) -> Reply:
         if isinstance(request, requests.RaftInfo):

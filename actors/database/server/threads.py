@@ -1,7 +1,6 @@
-"""The log's thread and the state machine's thread of a server.
+"""What the lanes of the log and of the state machine do (``mailbox.py``).
 
-They own what they work on, and take their tasks from a queue (``worker.py``). What they have to say
-goes back into the server loop's inbox.
+Each owns what it works on. What they have to tell the Raft core goes back into the mailbox.
 """
 
 from __future__ import annotations
@@ -11,17 +10,17 @@ import time
 from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
-from typing import Any
 
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
 from rayft.actors.base.logs import log, new_thread
 from rayft.actors.database.execution.database import Databases
+from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.server.adoption import Adoption
 from rayft.actors.database.server.backlog import READ_RUN_BYTES_MAX, RUN_BYTES_MAX, Backlog
-from rayft.actors.database.server.worker import NewWorker, Task, Worker
+from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
 from rayft.actors.database.storage.compaction import IDLE_SECONDS, Compaction
@@ -96,28 +95,21 @@ class LogThread:
         self,
         wal: WriteAheadLog,
         snapshots: SnapshotStore,
-        post: Callable[[Any], None],
+        mailbox: Mailbox,
         install: Callable[[str, SnapshotMark], None],
-        on_failure: Callable[[BaseException], None],
-        *,
-        new_worker: NewWorker = Worker,
     ) -> None:
         self._wal = wal
         self._committed = 0  # set by the loop, read by this thread
         self._last_index = 0
         self._snapshots = snapshots
-        self._post = post
+        self._post = mailbox.post
+        self._lane = mailbox.log
         self._install = install
         self._unsynced: list[int] = []
         self._closing = threading.Lock()
-        self._worker = new_worker("log", on_failure, self._sync)
 
-    def start(self) -> None:
-        self._worker.start()
-
-    def stop(self) -> None:
-        """Stop the thread and close the log. Several threads may call this at once."""
-        self._worker.stop()
+    def close(self) -> None:
+        """Close the log, after the server loop has stopped. Several threads may do so at once."""
         with self._closing:
             self._wal.close()
 
@@ -136,13 +128,13 @@ class LogThread:
                 self._last_index = entries[-1].index if entries else 0
             self._unsynced.append(sequence)
 
-        self._worker.submit(task)
+        self._lane.submit(task)
 
     def committed(self, index: int) -> None:
         """Record the commit index for the next write, without waking the thread."""
         self._committed = index
 
-    def _sync(self) -> float:
+    def sync(self) -> float:
         """Sync after a batch of tasks. Returns the seconds after which to be called again, or 0."""
         if not self._unsynced:
             if self._wal.note_committed(self._committed):
@@ -151,7 +143,7 @@ class LogThread:
         self._wal.sync()
         sequences, self._unsynced = self._unsynced, []
         for sequence in sequences:
-            self._post(Persisted(sequence))
+            self._post(Persisted(sequence), wakes=False)
         return NOTE_SECONDS
 
     def receive_chunk(self, chunk: SnapshotChunk) -> None:
@@ -173,7 +165,7 @@ class LogThread:
                 return
             self._install(name, mark)
 
-        self._worker.submit(task)
+        self._lane.submit(task)
 
     def read_chunk(self, wanted: SnapshotWanted) -> None:
         def task() -> None:
@@ -190,7 +182,7 @@ class LogThread:
             last = offset + len(data) == total
             self._post(SnapshotChunkRead(wanted.peer, index, term, offset, data, last, total))
 
-        self._worker.submit(task)
+        self._lane.submit(task)
 
     def send_image(self, peer: int, wanted: ImageWanted, on_missing: Callable[[int], None]) -> None:
         """Send a peer a chunk of a snapshot, or call ``on_missing`` if none is new enough."""
@@ -209,10 +201,10 @@ class LogThread:
                 return  # as above
             self._post(SendNote(peer, ImageChunk(index, term, offset, total, data)))
 
-        self._worker.submit(task)
+        self._lane.submit(task)
 
     def compact(self, keep_from: int) -> None:
-        self._worker.submit(lambda: self._wal.compact(keep_from))
+        self._lane.submit(lambda: self._wal.compact(keep_from))
 
 
 class Observer:
@@ -244,12 +236,11 @@ class MachineThread:
         self,
         machine: StateMachine,
         snapshots: SnapshotStore,
-        post: Callable[[Any], None],
+        mailbox: Mailbox,
         on_failure: Callable[[BaseException], None],
         *,
         threshold: int,
         snapshot_index: int,
-        new_worker: NewWorker = Worker,
         spawn: Callable[[str, Task], None] = start_thread,
         clock: Callable[[], float] = time.monotonic,
         thread_time: Callable[[], float] = time.thread_time,
@@ -263,7 +254,8 @@ class MachineThread:
         self._neighbours = neighbours
         self._neighbours_at = 0.0  # when to look whether one is worth saving; inf: one is saved
         self._snapshots = snapshots
-        self._post = post
+        self._post = mailbox.post
+        self.lane = mailbox.machine
         self._on_failure = on_failure
         newest = snapshots.newest()
         size = snapshots.size(newest) if newest is not None else 0
@@ -290,29 +282,22 @@ class MachineThread:
         self.may_have_followers = True  # so the log keeps some entries behind a snapshot
         self._dropped_count = machine.replica.databases.dropped_count  # in the snapshot
         self._paused_seconds = 0.0  # in the snapshot that is being written
-        self.worker = new_worker("machine", on_failure, self._turn)
         databases = machine.replica.databases
-        self.adoption = Adoption(databases, snapshots.blocks, self.worker.submit, clock)
-
-    def start(self) -> None:
-        self.worker.start()
-
-    def stop(self) -> None:
-        self.worker.stop()
+        self.adoption = Adoption(databases, snapshots.blocks, self.lane.submit, clock)
 
     # ----------------------------------------------------------------- server.Machine
 
     def apply(self, entries: Sequence[Entry]) -> None:
         if not self.machine.may_put_off(entries):
             self._backlog.close()
-            self.worker.submit(partial(self._apply, entries))
+            self.lane.submit(partial(self._apply, entries))
             return
         bytes_max = READ_RUN_BYTES_MAX if self.machine.reading.is_in_use else RUN_BYTES_MAX
         if (take := self._backlog.add(entries, bytes_max)) is not None:
-            self.worker.submit_later(lambda: self._apply(take()))
+            self.lane.submit_later(lambda: self._apply(take()))
         # The run is full, or a read has begun to wait just now.
         if not (self._backlog.is_open and self.machine.may_put_off(())):
-            self.worker.submit(lambda: None)
+            self.lane.submit(lambda: None)
 
     def _apply(self, entries: Sequence[Entry]) -> None:
         """Apply entries; singly while a snapshot waits for the end of a large transaction."""
@@ -327,7 +312,7 @@ class MachineThread:
             self.observer.applied(some)
             self._maybe_save()
 
-    def _turn(self) -> float:
+    def turn(self) -> float:
         """Let the state machine execute the waiting writes, and count their time."""
         replica = self.machine.replica
         started, version = self._thread_time(), replica.version
@@ -338,10 +323,10 @@ class MachineThread:
 
     def role_changed(self, state: SoftState) -> None:
         self._backlog.close()
-        self.worker.submit(lambda: self.machine.role_changed(state))
+        self.lane.submit(lambda: self.machine.role_changed(state))
 
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
-        self.worker.submit(lambda: self.machine.proposal_refused(token, reason))
+        self.lane.submit(lambda: self.machine.proposal_refused(token, reason))
 
     def reads_ready(self, reads: Sequence[tuple[int, int]]) -> None:
         self.machine.reading.confirmed(reads)
@@ -351,9 +336,9 @@ class MachineThread:
 
     def on_peer_note(self, peer: int, note: Note) -> None:
         if isinstance(note, RepairNote):
-            self.worker.submit(partial(self.observer.on_note, peer, note))
+            self.lane.submit(partial(self.observer.on_note, peer, note))
         else:
-            self.worker.submit(partial(self.machine.on_peer_note, peer, note))
+            self.lane.submit(partial(self.machine.on_peer_note, peer, note))
 
     # ----------------------------------------------------------------- snapshots
 
@@ -413,7 +398,7 @@ class MachineThread:
             self._wanted = self._needed = max(self._wanted, at_least)
             self._maybe_save()
 
-        self.worker.submit(task)
+        self.lane.submit(task)
 
     def save_before_end(self, seconds: float) -> None:
         """Take a last snapshot if a restart would have much to apply; wait up to ``seconds``.
@@ -432,7 +417,7 @@ class MachineThread:
             if not (self._saving and replays):
                 self._last.set()
 
-        self.worker.submit(task)
+        self.lane.submit(task)
         if not self._last.wait(seconds):
             log.warning("no time for a snapshot: the next start has to apply the log")
 
@@ -485,18 +470,18 @@ class MachineThread:
             sizes = {} if written is None else written.sizes()
             log.info("snapshot saved", index=meta.index, seconds=seconds, **sizes)
             if written is None:
-                self.worker.submit(partial(self._saved, meta))
+                self.lane.submit(partial(self._saved, meta))
             else:
                 reopened = self.adoption.reopen(roots, written)
                 done = partial(self._saved, meta)
-                self.worker.submit(partial(self.adoption.begin, roots, written, reopened, done))
+                self.lane.submit(partial(self.adoption.begin, roots, written, reopened, done))
         except NoDiskRoom:
-            self.worker.submit(partial(self._given_up, meta.index))
+            self.lane.submit(partial(self._given_up, meta.index))
         except CorruptionError as error:
             log.error("no snapshot is taken", reason=error.message)
             if isinstance(error, DamageError) and error.graph is not None:
-                self.worker.submit(partial(self.observer.on_unsavable, error.graph))
-            self.worker.submit(partial(self._given_up, 0))
+                self.lane.submit(partial(self.observer.on_unsavable, error.graph))
+            self.lane.submit(partial(self._given_up, 0))
         except BaseException as error:
             self._on_failure(error)
 
@@ -618,4 +603,4 @@ class MachineThread:
             log.info("snapshot installed", index=meta.index)
             self._post(SnapshotRestored(meta.index, meta.term, membership))
 
-        self.worker.submit(task)
+        self.lane.submit(task)

@@ -266,7 +266,7 @@ class InProcessDatabase:
     def _wait_until_ready(self) -> None:
         pause, led_seconds = READY_POLL_SECONDS_MIN, 0.0
         while not self.server.is_ready and led_seconds < FIRST_WRITES_SECONDS_MAX:
-            self.server.tick()
+            self.server.assembly.mailbox.tick()
             if self.closing.wait(pause):
                 return
             led_seconds += pause if self.server.assembly.replica.leading_term else 0.0

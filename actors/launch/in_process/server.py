@@ -22,19 +22,17 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import QueryThreads
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
-from rayft.actors.database.rpc.receiver_threads import receive_one
+from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.server.assembly import Assembly, Inbox, Links, Surroundings
+from rayft.actors.database.server.assembly import Assembly, Links, Surroundings
 from rayft.actors.database.server.info import raft_info, storage_info
+from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
-from rayft.actors.database.server.timer import Timer
-from rayft.actors.database.server.worker import Worker
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.launch.in_process.read_only import READING_REQUESTS, ReadOnlyNeighbours
 from rayft.actors.platform.process_memory import MeasuredMemory
-from rayft.actors.raft.messages import Tick
 from rayft.bolt import status as codes
 from rayft.graph.transaction import ACCESS_MODE
 
@@ -88,19 +86,18 @@ class InProcessServer:
         self._links = links
         self._read_only = read_only
         self._directory = directory
-        self._fail = fail
-        self._workers: dict[str, Worker] = {}
         self._tasks: dict[object, str] = {}  # the names of further threads that may write files
         query_log = OwnLog(
             Path(os.devnull) if read_only else directory.path / "log" / "query.log", SERVER_ID
         )
         cleanup.callback(query_log.close)
-        inbox, self._query_threads = Inbox(), QueryThreads(fail)
+        poller, self._query_threads = Poller(), QueryThreads(fail)
+        cleanup.callback(poller.close)
+        mailbox = Mailbox(poller.wake)
         surroundings = Surroundings(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
             fail=fail,
-            new_worker=self._new_worker,
             spawn=self._spawn,
             pause=time.sleep,
             process_memory=MeasuredMemory(),
@@ -111,7 +108,7 @@ class InProcessServer:
             core={"alone": True},
         )
         settings = _settings(directory, queries, read_only)
-        assembly = Assembly(settings, directory, links, inbox, surroundings, self._inform)
+        assembly = Assembly(settings, directory, links, mailbox, surroundings, self._inform)
         self.assembly = assembly
         if [member.server_id for member in assembly.core.membership.members] != [SERVER_ID]:
             assembly.wal.close()
@@ -119,18 +116,10 @@ class InProcessServer:
         assembly.administrator.refusal = _NO_OTHER_SERVERS
         assembly.machine_thread.may_have_followers = False
         assembly.machine.starts_own_writes = not read_only
-        self._timer = timer = Timer(self.tick)
-        self._loop = ServerLoop(lambda: timer.arm(assembly.advance()), inbox.is_empty, fail, ended)
-        inbox.posted = self._loop.posted
+        self._loop = ServerLoop(mailbox, poller, assembly.turn, mailbox.tick, fail, ended)
         self._query_threads.start()
-        assembly.start()
-        cleanup.callback(self._stop)
-        timer.start()
         self._loop.start()
-
-    def tick(self) -> None:
-        """Have the server loop take a turn."""
-        self.assembly.inbox.post(Tick(self.assembly.now_ms))
+        cleanup.callback(self._stop)
 
     @property
     def is_ready(self) -> bool:
@@ -144,15 +133,14 @@ class InProcessServer:
         )
 
     def submit(self, gateway: int, message: bytes) -> None:
-        """Dispatch a message of requests, and run its small statements in the calling thread."""
-        try:
-            batch = decode_requests(message)
-            if self._read_only:
-                batch = [request for request in batch if self._only_reads(gateway, request)]
-            dispatch = partial(self.assembly.dispatcher.submit, gateway, batch)
-            receive_one(dispatch, self._workers["statements"])
-        except BaseException as error:
-            self._fail(error)
+        """Put a message of requests into the server's mailbox."""
+        self.assembly.mailbox.requests.submit(partial(self._dispatch, gateway, message))
+
+    def _dispatch(self, gateway: int, message: bytes) -> None:
+        batch = decode_requests(message)
+        if self._read_only:
+            batch = [request for request in batch if self._only_reads(gateway, request)]
+        self.assembly.dispatcher.submit(gateway, batch)
 
     def _only_reads(self, gateway: int, request: requests.Request) -> bool:
         """Keep a request from writing, or else refuse it."""
@@ -170,10 +158,9 @@ class InProcessServer:
     def _stop(self) -> None:
         """Return when no thread writes to the directory any more, or raise ``RayftError``."""
         self._loop.stop()
-        self._timer.stop()
         self._query_threads.stop()
         with suppress(DiskFailure):  # of closing the log, whose acknowledged entries are synced
-            self.assembly.stop()
+            self.assembly.close()
         deadline = time.monotonic() + END_SECONDS_MAX
         while names := self.writing_threads():
             if time.monotonic() > deadline:
@@ -186,17 +173,7 @@ class InProcessServer:
 
     def writing_threads(self) -> list[str]:
         """The names of the running threads that may write to the directory."""
-        workers = (name for name, worker in self._workers.items() if worker.is_alive())
-        return [*workers, *list(self._tasks.values())]
-
-    def _new_worker(
-        self,
-        name: str,
-        on_failure: Callable[[BaseException], None],
-        after_batch: Callable[[], float] | None = None,
-    ) -> Worker:
-        self._workers[name] = Worker(name, on_failure, after_batch)
-        return self._workers[name]
+        return ["server"] * self._loop.is_running() + list(self._tasks.values())
 
     def _spawn(self, name: str, task: Callable[[], None]) -> None:
         token = object()  # a function that refers to itself would keep a checkpoint's old graph

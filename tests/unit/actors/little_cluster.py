@@ -1,7 +1,8 @@
 """Whole servers in one thread: the real assembly over disks in memory, a clock and a wire by hand.
 
 ``LittleCluster`` starts servers; ``settle`` lets everything happen that needs no time: messages
-arrive at once and in order, threads are queues. ``pass_time`` moves the clock, in steps, with ticks
+arrive at once and in order, and no step is long, unless a test
+sets its lane's ``is_taken``. ``pass_time`` moves the clock, in steps, with ticks
 and sweeps. A server whose ``fail`` is called is gone, its reason is in ``ended``; ``start`` begins
 its next life on the same disk.
 """
@@ -21,14 +22,15 @@ from rayft.actors.base.addresses import Place
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import RaftInfo, Request
 from rayft.actors.database.server.administration_server import PeerMet
-from rayft.actors.database.server.assembly import Assembly, Inbox, Surroundings
-from rayft.actors.database.server.event_loop import FromPeer
+from rayft.actors.database.server.assembly import Assembly, Surroundings
 from rayft.actors.database.server.info import raft_info, storage_info
+from rayft.actors.database.server.mailbox import Mailbox
+from rayft.actors.database.server.server_loop import run_here
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.data_directory import FORMAT_VERSION, Identity
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.platform.process_memory import ProcessMemory
-from rayft.actors.raft.messages import PeerDown, Tick
+from rayft.actors.raft.messages import PeerDown
 from rayft.actors.raft.ready import Role
 from tests.make_request import Autocommit, make_request
 
@@ -41,6 +43,8 @@ class Ended(BaseException):
 
 
 class _Worker:
+    """A thread beside the server loop, such as one of a reader."""
+
     def __init__(
         self,
         name: str,
@@ -53,16 +57,8 @@ class _Worker:
         self._after_batch = after_batch
         self._again = False
 
-    def start(self) -> None:
-        pass
-
-    def stop(self) -> None:
-        self.tasks.clear()
-
     def submit(self, task: Callable[[], None]) -> None:
         self.tasks.append(task)
-
-    submit_later = submit
 
     def run(self) -> bool:
         if self.stalled or not (self.tasks or self._again):
@@ -77,6 +73,18 @@ class _Worker:
         except Exception as error:
             self._on_failure(error)
         return busy or (again and not self._again)
+
+
+class _Mailbox(Mailbox):
+    def has_work(self) -> bool:
+        """Whether a turn would do something. What may be put off is done at once."""
+        if self._applied != self._applied_taken and not self.events:
+            self.tick()
+        for lane in self.lanes:
+            if lane._tasks:
+                lane.due = 0.0
+        free = [lane for lane in self.lanes if not lane.is_taken]
+        return bool(self.events) or any(lane.due <= self.clock() for lane in free)
 
 
 class _Directory:
@@ -120,7 +128,7 @@ class Server:
         self.ended = None
         self.identity = replace(self.identity, incarnation=self.lives)
         self.workers: list[_Worker] = []
-        self.inbox = Inbox()
+        self.inbox = _Mailbox(lambda: None, lambda: cluster.now)
         self.directory = _Directory(self.disk, self.identity)
         self.assembly = Assembly(
             cluster.settings(self.id),
@@ -134,7 +142,6 @@ class Server:
                 clock=lambda: cluster.now,
                 now=DateTime.utc_now,
                 randomness=Random(self.id * 1_000 + self.lives),
-                new_worker=self._new_worker,
                 spawn=lambda name, task: task(),
                 neighbours=self.neighbours,
                 process_memory=self.memory,
@@ -142,7 +149,6 @@ class Server:
             ),
             self.inform,
         )
-        self.assembly.start()
         self.alive = True
         for other in cluster.servers.values():
             if other is not self and other.alive:
@@ -162,10 +168,6 @@ class Server:
             )
         )
 
-    def _new_worker(self, *args: Any) -> _Worker:
-        self.workers.append(_Worker(*args))
-        return self.workers[-1]
-
     def fail(self, error: BaseException) -> None:
         self.die(error)
         raise Ended(error)
@@ -183,16 +185,18 @@ class Server:
         try:
             for worker in self.workers:
                 busy |= self.alive and worker.run()
-            if self.alive and (
-                self.inbox._queue.qsize() or self.inbox._applied != self.inbox._applied_reported
-            ):
+            if self.alive and self.inbox.has_work():
                 busy = True
-                if not self.inbox._queue.qsize():
-                    self.inbox.post(Tick(self.assembly.now_ms))
-                self.assembly.advance()
+                self._turn()
         except Ended:
             busy = True
         return busy
+
+    def _turn(self) -> None:
+        try:
+            self.assembly.turn(self.cluster.run_step)
+        except Exception as error:
+            self.fail(error)
 
     # ----------------------------------------------------------------- assembly.Links
 
@@ -238,6 +242,8 @@ class Server:
 
 class LittleCluster:
     """Whole servers in one thread, with disks in memory and a clock that tests set."""
+
+    run_step = staticmethod(run_here)
 
     def __init__(self, size: int = 3, disks: Any = None, **settings: Any) -> None:
         self.now = 1_000.0
@@ -300,7 +306,7 @@ class LittleCluster:
                 target = self.servers[receiver]
                 busy = True
                 if target.alive and not (target.cut or self.servers[sender].cut):
-                    target.inbox.post_from_peer(FromPeer(data))
+                    target.inbox.deliver(data)
 
     def pass_time(self, seconds: float, until: Callable[[], bool] = lambda: False) -> bool:
         """Move the clock by small steps; whether ``until()`` came true, which ends it."""
@@ -318,7 +324,7 @@ class LittleCluster:
         """Tell all servers that time has passed."""
         for server in self.servers.values():
             if server.alive:
-                server.inbox.post(Tick(server.assembly.now_ms))
+                server.inbox.tick()
                 server.assembly.sweep()
                 for worker in server.workers:
                     worker.submit(lambda: None)  # wake those that wait for a time

@@ -6,7 +6,7 @@ from collections.abc import Callable, Generator
 from concurrent.futures import Future
 from typing import Any, TypeAlias, TypeVar
 
-from rayft.actors.database.server.worker import Task
+from rayft.actors.database.execution.runtime import Task
 
 __all__ = ["Job", "Runner"]
 

@@ -109,7 +109,7 @@ class Repairer:
         if not is_lost and what not in self._logged:
             self._logged.add(what)
             log.critical("a block is damaged", reason=what)
-            self._thread.worker.submit(self._begin)
+            self._thread.lane.submit(self._begin)
         raise self._error(is_lost)
 
     def _error(self, is_lost: bool) -> DamageError:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Sequence
 
+from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.server.repair.erasure import Erasure
 from rayft.actors.database.server.repair.jobs import Runner
@@ -11,7 +12,6 @@ from rayft.actors.database.server.repair.rebuilding import Rebuilder
 from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.space import Space
 from rayft.actors.database.server.threads import MachineThread, Observer
-from rayft.actors.database.server.worker import Task
 from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.actors.raft.messages import Entry
 
@@ -31,8 +31,8 @@ class Upkeep(Observer):
     ) -> None:
         self._thread = thread
         # A repair must not wait for the other jobs, which may need its blocks.
-        self._repairing = Runner(thread.worker.submit, spawn)
-        self._freeing = Runner(thread.worker.submit, spawn)
+        self._repairing = Runner(thread.lane.submit, spawn)
+        self._freeing = Runner(thread.lane.submit, spawn)
         self._rebuilder = rebuilder = Rebuilder(thread.machine)
         self._space = Space(thread, snapshots)
         self.repairer = Repairer(thread, snapshots, rebuilder, self._repairing, members, connected)
@@ -60,7 +60,7 @@ class Upkeep(Observer):
 
     def saved(self, index: int) -> None:
         self._rebuilder.trim(index)
-        self._thread.worker.submit(self._resume)
+        self._thread.lane.submit(self._resume)
 
     def restored(self, index: int) -> None:
         self._freeing.cancel()

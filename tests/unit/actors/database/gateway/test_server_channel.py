@@ -7,6 +7,8 @@ import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
+from polling import running_poller
+
 from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
 from rayft.actors.database.rpc.channels import Channels
 from rayft.actors.database.rpc.codec import decode_replies
@@ -25,8 +27,8 @@ class Server:
         self.called: list[bytes] = []
         self.taken_messages: list[bytes] = []
         self.submit_call = self
-        self.channels = Channels(1)
-        self.channels.listen(self, "127.0.0.1", 0)
+        self.channels = Channels(1, self, running_poller(), self.reply)
+        self.channels.listen("127.0.0.1", 0)
         self.replied: list[int] = []
 
     def introduction(self, *, channels: bool = True) -> Introduction:

@@ -63,10 +63,10 @@ def server(monkeypatch):
     own = Actor(describe=DESCRIBED, status=ActorDiedError(), watch=ActorUnavailableError("x", None))
     gateway = Actor(clients={1: "10.0.0.9:4711"})
     known = Introduction("gateway", 1, 5, gateway, key=GATEWAY)
-    channels = Channels(1)
+    channels = Channels(1, None, None, None)
     board = Switchboard(own, lambda: DESCRIBED, lambda: [known])
     channels.switchboard = board.serve, bridge_secret()
-    channels.listen(None, "127.0.0.1", 0)
+    channels.listen("127.0.0.1", 0)
     return channels.endpoints[0], own, gateway
 
 

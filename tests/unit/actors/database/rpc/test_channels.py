@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 import trustme
+from polling import running_poller
 
 from rayft.actors.database.rpc import channels, connection
 from rayft.actors.database.rpc.channels import Channels
@@ -57,8 +58,8 @@ class Mailbox:
 class Server:
     def __init__(self, server_id: int, port: int = 0) -> None:
         self.mailbox = Mailbox()
-        self.channels = Channels(server_id)
-        self.channels.listen(self.mailbox, "127.0.0.1", port)
+        self.channels = Channels(server_id, self.mailbox, running_poller(), self.mailbox.reply)
+        self.channels.listen("127.0.0.1", port)
 
     def dial(self, secret: bytes | None = None, *, caller: Caller = Caller.GATEWAY) -> Connection:
         greeting = Greeting.new(caller, GATEWAY, 5)

@@ -32,12 +32,12 @@ def count(cluster: LittleCluster, identity: int) -> int:
 @pytest.mark.parametrize("read", [True, False])
 def test_a_busy_state_machine_holds_up_no_read_of_what_is_applied(read: bool) -> None:
     cluster = LittleCluster()
-    machine = cluster.leader().assembly.machine_thread.worker
+    machine = cluster.leader().inbox.machine
     for number in (1, 2):
         cluster.write("CREATE (:N)")
-        machine.stalled = True
+        machine.is_taken = True
         assert count(cluster, ask(cluster, read=read)) == number
-        machine.stalled = False
+        machine.is_taken = False
 
 
 def test_what_was_committed_since_is_waited_for() -> None:
@@ -45,17 +45,17 @@ def test_what_was_committed_since_is_waited_for() -> None:
     cluster.write("CREATE (:N)")
     assert count(cluster, ask(cluster, read=True)) == 1
     leader = cluster.leader()
-    machine = leader.assembly.machine_thread.worker
+    machine = leader.inbox.machine
     write = cluster.submit(Autocommit, "CREATE (:N)")
     while leader.core.last_index == leader.core.commit_index:
         leader.run()
-    machine.stalled = True  # it has proposed the write, and will not hear that it is committed
+    machine.is_taken = True  # it has proposed the write, and will not hear that it is committed
     cluster.settle()
     assert leader.core.commit_index > leader.machine.replica.applied_index
     read = ask(cluster, read=True)
     cluster.settle()
     assert not {write, read} & set(leader.replies)
-    machine.stalled = False
+    machine.is_taken = False
     assert count(cluster, read) == 2
 
 
@@ -66,5 +66,5 @@ def test_a_lease_spares_a_read_the_round_to_a_majority() -> None:
     cluster.ask(Autocommit, "RETURN 1")
     leader = cluster.leader()
     read = ask(cluster, read=True)
-    leader.assembly.short_lane.run()
+    leader.run()
     assert read in leader.replies

@@ -12,8 +12,7 @@ from rayft.actors.base import limits
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Outcome, Run, Settle
-from rayft.actors.database.server.assembly import Inbox
-from rayft.actors.database.server.event_loop import FromPeer
+from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.raft.messages import Tick
 from rayft.actors.raft.ready import Role
@@ -27,12 +26,6 @@ FULL = 1 << 20
 def followers(cluster: LittleCluster) -> list[Server]:
     leader = cluster.leader()
     return [s for s in cluster.servers.values() if s is not leader]
-
-
-def log_workers(server: Server) -> list[Any]:
-    """The thread that writes the server's log."""
-    sync = server.assembly.log_thread._sync
-    return [worker for worker in server.workers if worker._after_batch == sync]
 
 
 def flood(cluster: LittleCluster, count: int, **fields: Any) -> list[int]:
@@ -264,16 +257,13 @@ def test_a_leader_whose_disk_stalls_steps_down_and_comes_back_as_a_follower() ->
     cluster = LittleCluster()
     cluster.write("CREATE (:N)")
     leader = cluster.leader()
-    (log_worker,) = (
-        w for w in leader.workers if w._after_batch == leader.assembly.log_thread._sync
-    )
-    log_worker.stalled = True
+    leader.inbox.log.is_taken = True
     identity = cluster.submit(Autocommit, "CREATE (:M)")
     assert cluster.pass_time(30.0, lambda: leader.core.role is not Role.LEADER)
     other = cluster.leader()
     assert other is not leader
     assert cluster.write("CREATE (:N)").status is Status.DONE
-    log_worker.stalled = False
+    leader.inbox.log.is_taken = False
     cluster.pass_time(3.0)
     assert leader.alive
     assert len({digest(s.view()) for s in cluster.servers.values()}) == 1
@@ -292,9 +282,9 @@ def test_when_replication_timeout_passes_the_waiting_go_on_waiting_and_new_write
     cluster = LittleCluster(replication_timeout_ms=2_000)
     cluster.write("CREATE (:N)")
     leader = cluster.leader()
-    stalled = [worker for server in followers(cluster) for worker in log_workers(server)]
-    for worker in stalled:
-        worker.stalled = True
+    stalled = [server.inbox.log for server in followers(cluster)]
+    for lane in stalled:
+        lane.is_taken = True
     first = cluster.submit(Autocommit, "CREATE (:First)")
     cluster.pass_time(1.0)
     second = cluster.submit(Autocommit, "CREATE (:Second)")
@@ -305,8 +295,8 @@ def test_when_replication_timeout_passes_the_waiting_go_on_waiting_and_new_write
     third = cluster.submit(Autocommit, "CREATE (:Third)")
     cluster.pass_time(1.0)
     assert leader.replies[third].status is Status.OVERLOADED
-    for worker in stalled:
-        worker.stalled = False
+    for lane in stalled:
+        lane.is_taken = False
     assert cluster.answer(first).status is Status.DONE
     assert cluster.write("CREATE (:Fourth)").status is Status.DONE
     assert leader.view().node_count == 3
@@ -354,13 +344,13 @@ def test_the_inbox_is_bounded_for_peers_and_for_nobody_else(
 ) -> None:
     monkeypatch.setattr(limits, "INBOX_MESSAGES_MAX", 5)
     monkeypatch.setattr(limits, "INBOX_BYTES_MAX", 100)
-    inbox = Inbox()
+    inbox = Mailbox(lambda: None)
     for _ in range(9):
-        inbox.post_from_peer(FromPeer(b"x"))
+        inbox.deliver(b"x")
     inbox.post(Tick(1))
-    assert len(inbox.take()) == 6
+    assert len(inbox.take_events()) == 6
     for _ in range(4):
-        inbox.post_from_peer(FromPeer(b"x" * 60))
-    assert len(inbox.take()) == 2  # beyond the bound by less than one message
-    inbox.post_from_peer(FromPeer(b"x"))
-    assert len(inbox.take()) == 1
+        inbox.deliver(b"x" * 60)
+    assert len(inbox.take_events()) == 2  # beyond the bound by less than one message
+    inbox.deliver(b"x")
+    assert len(inbox.take_events()) == 1

@@ -13,8 +13,8 @@ AFTER_SLEEP = ["unshare", "--time", f"--boottime={SLEPT_SECONDS}", "--fork"]
 PROGRAM = """
 import time
 from rayft.actors.database.server.assembly import Surroundings
-from rayft.actors.database.server.timer import Timer
-for clock in Surroundings(run_reads=print, fail=print).clock, Timer(print)._clock:
+from rayft.actors.database.server.mailbox import Mailbox
+for clock in Surroundings(run_reads=print, fail=print).clock, Mailbox(print).clock:
     print(clock() - time.monotonic())
 """
 

@@ -19,9 +19,10 @@ def test_a_server_that_is_told_to_stop_shortens_its_next_start(hand_over: bool) 
         Any,
         SimpleNamespace(
             machine_thread=SimpleNamespace(save_before_end=lambda _: done.append("snapshot")),
-            stop=lambda: done.append("end"),
+            close=lambda: done.append("close"),
         ),
     )
+    server._loop = cast(Any, SimpleNamespace(stop=lambda: done.append("end")))
     server._hand_over = lambda: done.append("hand over")  # type: ignore[method-assign]
     server.stop(hand_over)
-    assert done == ["hand over", "snapshot", "end"][not hand_over :]
+    assert done == ["hand over", "snapshot", "end", "close"][not hand_over :]

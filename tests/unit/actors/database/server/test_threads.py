@@ -15,7 +15,10 @@ from actor_fakes import MemoryDisk
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import DiskFailure
+from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.server import threads
+from rayft.actors.database.server.mailbox import Mailbox
+from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.threads import LogThread, MachineThread
 from rayft.actors.database.state_machine.log_commands import encode_transactions
 from rayft.actors.database.state_machine.replica import Replica
@@ -72,27 +75,37 @@ class Bench:
         self.snapshots = SnapshotStore(self.disk)
         self.events: queue.SimpleQueue[Any] = queue.SimpleQueue()  # failures too
         self.machine = FakeMachine()
+        self.poller = Poller()
+        self.mailbox = Mailbox(self.poller.wake)
+        self.mailbox.post = self.post
         self.machines = MachineThread(
             self.machine,  # type: ignore[arg-type]
             self.snapshots,
-            self.post,
+            self.mailbox,
             self.post,
             threshold=threshold,
             snapshot_index=0,
         )
-        self.logs = LogThread(self.wal, self.snapshots, self.post, self.machines.install, self.post)
+        self.logs = LogThread(self.wal, self.snapshots, self.mailbox, self.machines.install)
 
-    def post(self, event: Any) -> None:
+    def post(self, event: Any, **_: bool) -> None:
         self.events.put((event, list(self.disk.log)))
 
+    def turn(self, run_step: Any) -> bool:
+        steps = (self.mailbox.machine, self.machines.turn), (self.mailbox.log, self.logs.sync)
+        now = self.mailbox.clock()
+        return all(run_step(lane, end) for lane, end in steps if lane.due <= now and lane.take())
+
     def __enter__(self) -> Bench:
-        self.logs.start()
-        self.machines.start()
+        ended = threading.Event()
+        self.loop = ServerLoop(self.mailbox, self.poller, self.turn, lambda: None, self.post, ended)
+        self.loop.start()
         return self
 
     def __exit__(self, *_: object) -> None:
-        self.logs.stop()
-        self.machines.stop()
+        self.loop.stop()
+        self.logs.close()
+        self.poller.close()
         assert self.events.empty(), self.events.get_nowait()
 
     def next(self) -> Any:
@@ -128,7 +141,7 @@ def test_a_log_that_several_stop_at_once_is_closed_once(monkeypatch: pytest.Monk
     with Bench() as bench:
         closed: list[int] = []
         again = threading.Event()
-        other = threading.Thread(target=bench.logs.stop)
+        other = threading.Thread(target=bench.logs.close)
 
         def close() -> None:
             closed.append(1)
@@ -139,7 +152,7 @@ def test_a_log_that_several_stop_at_once_is_closed_once(monkeypatch: pytest.Monk
                 again.wait(0.2)  # for what must not happen
 
         monkeypatch.setattr(bench.wal._file, "close", close)
-        bench.logs.stop()
+        bench.logs.close()
         other.join(20)
         assert closed == [1]
 
@@ -281,7 +294,7 @@ def test_the_thread_of_a_snapshot_rests_after_each_piece() -> None:
     bench.machines = MachineThread(
         bench.machine,  # type: ignore[arg-type]
         bench.snapshots,
-        bench.post,
+        bench.mailbox,
         bench.post,
         threshold=1,
         snapshot_index=0,

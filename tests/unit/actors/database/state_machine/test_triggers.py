@@ -16,7 +16,6 @@ from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Request
-from rayft.actors.database.server.event_loop import FromPeer
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
@@ -588,7 +587,7 @@ def test_each_committed_change_has_one_record_whichever_leaders_die(seed: int) -
             rng.choice([leader, *cluster.servers.values()]).run()
             while cluster.wire:
                 _, receiver, data = cluster.wire.popleft()
-                cluster.servers[receiver].inbox.post_from_peer(FromPeer(data))
+                cluster.servers[receiver].inbox.deliver(data)
         inherited += leader.view().triggers.backlog_count
         leader.die()
         cluster.leader()

@@ -1,0 +1,65 @@
+"""Lets one thread wait for all channels at once, and for other threads that wake it."""
+
+from __future__ import annotations
+
+import selectors
+import socket
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from rayft.actors.database.rpc.connection import Connection
+
+__all__ = ["Poller"]
+
+# The longest wait that the system is asked for. A server's loop is due much sooner.
+WAIT_SECONDS_MAX = 60.0
+
+Take = Callable[[bytes], bool]
+
+
+class Poller:
+    """The connections on which the server loop receives. Any thread may ``add`` and ``wake``."""
+
+    def __init__(self) -> None:
+        self._selector = selectors.DefaultSelector()
+        self._woken, self._waking = socket.socketpair()
+        self._waking.setblocking(False)
+        self._added: deque[tuple[Connection, Take, Callable[[], None]]] = deque()
+        self._selector.register(self._woken, selectors.EVENT_READ, self._on_woken)
+
+    def add(self, connection: Connection, take: Take, ended: Callable[[], None]) -> None:
+        """Have ``take`` called with all that arrives, until it returns False or nothing more can.
+
+        Then ``ended`` is called, which must release the connection.
+        """
+        self._added.append((connection, take, ended))
+        self.wake()
+
+    def wake(self) -> None:
+        with suppress(OSError):  # it has been woken many times, or is closed
+            self._waking.send(b"\0")
+
+    def wait(self, seconds: float) -> list[Callable[[], None]]:
+        """Wait until something arrives, and return the functions that receive it."""
+        return [key.data for key, _ in self._selector.select(min(seconds, WAIT_SECONDS_MAX))]
+
+    def close(self) -> None:
+        """Free the descriptors, once nobody waits."""
+        for one in (self._selector, self._waking, self._woken):
+            one.close()
+
+    def _on_woken(self) -> None:
+        self._woken.recv(256)
+        while self._added:
+            added = self._added.popleft()
+            receive = partial(self._receive, *added)
+            self._selector.register(added[0], selectors.EVENT_READ, receive)
+            receive()  # what came with the handshake is not in the socket any more
+
+    def _receive(self, connection: Connection, take: Take, ended: Callable[[], None]) -> None:
+        data = connection.receive_at_once()
+        if data is not None and not (data and take(data)):
+            self._selector.unregister(connection)
+            ended()
