@@ -20,9 +20,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.cypher.codegen import NEVER, Policy, run_piece
+from rayft.graph.cypher.division import one_part
 from rayft.graph.cypher.explain import describe
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, by_bytes
-from rayft.graph.cypher.operators.parts import divisible_scan
 from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
 from rayft.graph.cypher.operators.writes.statement_writer import StatementWriter
 from rayft.graph.cypher.plan_text import plan_text
@@ -249,12 +249,14 @@ class Transaction:
         else:
             executable = prepared.shape.explained(self.root)
         if prepared.mode is Mode.EXPLAIN:
+            division = executable.division if prepared.is_parallel else None
+            plan = executable.plan if division is None else division.explained(self.root)
             return Result(
                 prepared.fields,
                 iter(()),
                 prepared.query_type,
                 None,
-                lambda: describe(executable.plan, executable.fields, prepared.literals),
+                lambda: describe(plan, executable.fields, prepared.literals),
             )
         if prepared.kind == "write":
             return self._write(prepared, executable, parameters)
@@ -380,14 +382,15 @@ class Transaction:
         part: tuple[int, int],
     ) -> Result:
         execution = self._execution(prepared, parameters)
-        if part[1] > 1:
-            scan = divisible_scan(executable.operator)
-            if scan is not None:
-                execution.part = (scan, *part)
-            elif part[0]:
-                return _result(prepared, executable, execution, iter(()), None)
         execution.context.check_deleted = False  # only a statement that writes can meet them
-        cursor = _Cursor(executable, execution)
+        division, limits = executable.division, self._limits
+        if part[1] > 1:
+            chunks = one_part(executable.plan, executable.operator, execution, *part)
+        elif division is not None and limits.workers is not None and self.read_only:
+            chunks = division.rows(execution, limits, is_asked=prepared.is_parallel)
+        else:
+            chunks = executable.operator.stream(execution)
+        cursor = _Cursor(chunks, executable.fields, execution)
         if not self.read_only:
             # A write that comes while rows are left must not change this root.
             if len(self._cursors) >= _CURSORS_CHECKED:
@@ -533,14 +536,15 @@ class _Cursor:
 
     __slots__ = ("__weakref__", "_check", "_chunks", "_fields", "_root", "_rows", "finished")
 
-    def __init__(self, executable: Executable, execution: Execution) -> None:
+    def __init__(
+        self, chunks: Iterator[Chunk], fields: tuple[str, ...], execution: Execution
+    ) -> None:
         self._root = execution.context.root
         self._check = execution.budget.check
-        self._fields = executable.fields
+        self._fields = fields
         # In pieces, so that the first rows can leave before the last of their chunk are values.
         self._rows = [MATERIALISED_ROWS]
-        chunks = by_bytes(executable.operator.stream(execution), None, execution)
-        self._chunks = _pieces(chunks, self._rows)
+        self._chunks = _pieces(by_bytes(chunks, None, execution), self._rows)
         self.finished = False
 
     def __iter__(self) -> Iterator[Batch]:

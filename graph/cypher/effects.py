@@ -106,7 +106,7 @@ _NODES: tuple[tuple[_Effects, tuple[type[p.Plan], ...]], ...] = (
     (_Effects(lambda scan: frozenset((("label", scan.label),)), True), (p.NodeLabelScan,)),
     (_Effects(_everything, True), (p.CountMatches, p.CountStore, p.DynamicLabelScan, p.ExpandEnds)),
     (_Effects(_nothing, False), (p.Aggregation, p.Distinct, p.Limit, p.Top, p.Union)),
-    (_Effects(_nothing, False), (p.Argument, p.KeepOrder, p.RowOrder)),
+    (_Effects(_nothing, False), (p.Argument, p.Gather, p.InPart, p.KeepOrder, p.RowOrder)),
     (_Effects(_nothing, False), (p.Create, p.Delete, p.Merge, p.Update)),
     (_Effects(_everything, False), (p.PreviousStage, p.ProcedureCall, p.Stages, p.WritingCall)),
 )

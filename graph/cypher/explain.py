@@ -62,12 +62,14 @@ def describe(
 
     ``literals``: values that stood in the text, by the parameters in their places.
     """
+    plan = (profile and profile.plan) or plan
+    is_divided = any(isinstance(node, p.Gather) for node in walk(plan))
     below = _operators(plan, partial(_operator, literals=literals), profile)
     arguments = {
         "Details": ", ".join(fields_),
         "planner": "COST",
         "planner-impl": "GREEDY",
-        "runtime": "BATCHED",
+        "runtime": "PARALLEL" if is_divided else "BATCHED",
         "version": "5",
         "EstimatedRows": _rounded(plan.rows),
     }
@@ -138,6 +140,8 @@ def _operators(
         described = map_of(node)
         if profile is not None:
             _show_measured(described, measured, profile)
+            if numbers[id(node)] in profile.parts:
+                _show_parts(described["args"], profile.parts[numbers[id(node)]])
         siblings.append(described)
         stack.extend((each, earlier, described["children"]) for each in p.children(node)[::-1])
     return top[0]
@@ -191,6 +195,17 @@ def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -
     arguments["Memory"] = measured.peak_bytes
     if profile.timed:
         node["time"] = arguments["Time"] = int(measured.seconds * 1e9)
+
+
+def _show_parts(arguments: dict[str, Any], seconds: dict[str, list[float]]) -> None:
+    """Say how many parts a gather had, who ran them, and their processor time in nanoseconds."""
+    workers = {
+        worker or "statement": {"Parts": len(own), "Time": int(sum(own) * 1e9)}
+        for worker, own in sorted(seconds.items())
+    }
+    arguments["Parts"], arguments["Workers"] = sum(map(len, seconds.values())), workers
+    shares = ", ".join(f"{worker}: {each['Parts']}" for worker, each in workers.items())
+    arguments["Details"] = f"{arguments['Parts']} parts {arguments['Details']} ({shares})"
 
 
 def _name(node: p.Plan) -> str:

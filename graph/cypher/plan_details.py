@@ -273,6 +273,8 @@ _DETAILS: dict[type, Callable[[Any], str]] = {
     p.IdSeek: lambda n: f"id({name(n.variable)}) {'IN' if n.many else '='} {text(n.value)}",
     p.AccessUnion: lambda n: name(n.variable),
     p.CountStore: _count_store,
+    p.Gather: lambda n: f"by {n.entity}s {labels_text([n.label] if n.label else [])}".rstrip(),
+    p.InPart: lambda n: name(n.variable),
     **dict.fromkeys(INDEXED, _index),
     p.Expand: lambda n: _step(n, n.relationship),
     p.BoundRelationship: lambda n: _step(n, n.variable, _hops(n) * n.many),

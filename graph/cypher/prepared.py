@@ -20,6 +20,7 @@ from typing import Any
 from rayft.graph.cypher.analysis.analysis import Analysed
 from rayft.graph.cypher.codegen import Generated
 from rayft.graph.cypher.compiler import compile_plan, walk
+from rayft.graph.cypher.division import Division
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
@@ -62,6 +63,8 @@ class Executable:
     multiplies: bool = False
     # The same plan as a Python function, for small runs; None for a piece of a statement.
     generated: Generated | None = None
+    # Runs the plan of a read in parts; None for a piece of a statement.
+    division: Division | None = None
 
 
 @dataclass(slots=True)
@@ -181,6 +184,7 @@ class Shape:
             one_step(plan),
             multiplies(plan),
             None if scans else Generated(plan, planned.fields, self.procedures, self.functions),
+            Division(plan, operator),
         )
 
 
@@ -207,6 +211,11 @@ class Prepared:
     def in_transactions(self) -> bool:
         """Whether it commits as it goes, and so cannot be a part of another transaction."""
         return bool(self.shape.pieces) and self.mode is not Mode.EXPLAIN
+
+    @property
+    def is_parallel(self) -> bool:
+        """Whether the statement has ``CYPHER runtime=parallel``."""
+        return getattr(self.shape.statement, "is_parallel", False)
 
     @property
     def only_catalog(self) -> bool:

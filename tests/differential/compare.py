@@ -36,6 +36,7 @@ from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values import Node, Path, Relationship
+from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.differential.ordered import SORTED, ordered_read
 from tests.differential.queries import Maker
 from tests.differential.shapes import shaped
@@ -76,6 +77,7 @@ class Way:
     literal: bool = False  # the planner takes clauses and predicates as they are written
     staged: bool = False  # even short plans are cut into stages
     counted: bool = False  # even few matches are counted, and not listed
+    divided: bool = False  # a read runs in parts
 
 
 _PLAIN = Way("no rewrites", rules=False, literal=True)
@@ -87,6 +89,8 @@ _WAYS = (
     Way("indexes, three rows at a time", indexes=True, chunk_rows=3),
     Way("invented statistics, counted", invented=1, counted=True),
     Way("invented statistics, indexes, no rewrites", rules=False, indexes=True, invented=2),
+    Way("in parts", divided=True),
+    Way("in parts, counted, indexes", divided=True, counted=True, indexes=True, chunk_rows=3),
     Way("generated", generated=True),
     Way("generated, invented statistics, indexes", indexes=True, invented=3, generated=True),
 )
@@ -170,10 +174,14 @@ def _run(
     engine: Engine, root: Root, ids: tuple[int, int], text: str, way: Way, x: int
 ) -> tuple[Root, list[tuple[Any, ...]], bytes]:
     limits = QueryLimits(chunk_rows=way.chunk_rows)
+    statement = engine.prepare(PARALLEL * way.divided + text)
+    if way.divided:
+        limits = ShuffledWorkers(root, {"x": x, **statement.literals}).within(limits)
     transaction = Transaction(
         engine, root.fork(), IdAllocator(*ids), now=_NOW, random=Random(3), limits=limits
     )
-    rows = transaction.run(engine.prepare(text), {"x": x}).rows()
+    transaction.read_only = way.divided and statement.kind == "read"
+    rows = transaction.run(statement, {"x": x}).rows()
     return transaction.root, rows, encode(transaction.write_set)
 
 

@@ -1,4 +1,4 @@
-"""Compiles the plan nodes of scans and index lookups."""
+"""Compiles the plan nodes of scans and index lookups, and those that divide them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ from rayft.graph.cypher.operators import (
 )
 from rayft.graph.cypher.operators.access_union import AccessUnionOperator
 from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.gather import GatherOperator
 from rayft.graph.cypher.operators.index_scans import Members
+from rayft.graph.cypher.operators.parts import InPartOperator
 from rayft.graph.storage.schema import POINT, RANGE
 from rayft.graph.values.vector import Kind
 
@@ -139,7 +141,19 @@ def _count_store(
     return operator, {**columns, plan.name: Kind.INT}
 
 
+def _gather(compiler: Compiler, plan: p.Gather, outer: Columns) -> tuple[Operator, Columns]:
+    source, columns = compiler.compile(plan.input, outer)
+    return GatherOperator(source, plan), columns
+
+
+def _in_part(compiler: Compiler, plan: p.InPart, outer: Columns) -> tuple[Operator, Columns]:
+    source, columns = compiler.compile(plan.input, outer)
+    return InPartOperator(source, plan.variable), columns
+
+
 METHODS: Methods = {
+    p.Gather: _gather,
+    p.InPart: _in_part,
     p.AllNodesScan: _nodes_scan,
     p.NodeLabelScan: _nodes_scan,
     p.AccessUnion: _access_union,

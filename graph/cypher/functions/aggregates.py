@@ -25,6 +25,7 @@ from rayft.graph.cypher.functions.aggregates_numeric import (
     AverageAggregate,
     AverageOfSumsAggregate,
     DeviationAggregate,
+    PartialSumAggregate,
     SumAggregate,
 )
 from rayft.graph.cypher.functions.aggregates_state import (
@@ -440,6 +441,8 @@ def make_aggregate(name: str, distinct: bool = False) -> Aggregate:
         aggregate = CountAggregate()
     elif lower == "sum":
         aggregate = SumAggregate()
+    elif lower == "partial_sum":
+        aggregate = PartialSumAggregate()
     elif lower == "avg":
         aggregate = AverageAggregate()
     elif lower == "avg_of_sums":

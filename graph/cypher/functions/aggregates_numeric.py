@@ -29,15 +29,21 @@ from rayft.graph.cypher.functions.aggregates_state import (
     present,
 )
 from rayft.graph.cypher.functions.definition import wrong_type
-from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.evaluation import Budget, with_nulls
 from rayft.graph.cypher.runtime.value_arithmetic import INT_MAX, INT_MIN
-from rayft.graph.errors import CypherTypeError
+from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.temporal import arithmetic
 from rayft.graph.values.temporal.values import NANOS_PER_SECOND
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["AverageAggregate", "AverageOfSumsAggregate", "DeviationAggregate", "SumAggregate"]
+__all__ = [
+    "AverageAggregate",
+    "AverageOfSumsAggregate",
+    "DeviationAggregate",
+    "PartialSumAggregate",
+    "SumAggregate",
+]
 
 FloatArray = npt.NDArray[np.float64]
 # Partial sums below this bound, as estimated by floats, cannot overflow 64 bits.
@@ -227,6 +233,21 @@ def _sum(total: Any) -> Any:
         return arithmetic.exact_duration(*total)
     # A sum beyond what an Integer can hold is a Float.
     return float(total) if type(total) is int and not INT_MIN <= total <= INT_MAX else total
+
+
+class PartialSumAggregate(SumAggregate):
+    """The sum within one part of a read, which plans use: null for no values.
+
+    It raises ``CypherArgumentError`` where a sum of such sums could differ from the sum of all.
+    """
+
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
+        assert isinstance(state, SumState)
+        if state.exact or np.isinf(state.floats).any():
+            raise CypherArgumentError("A partial sum is out of range.")
+        has_values = grown(state.counts, group_count)[:group_count] > 0
+        sums = super().finish(state, group_count)
+        return sums if has_values.all() else with_nulls(sums, has_values)
 
 
 class AverageAggregate(SumAggregate):

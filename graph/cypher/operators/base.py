@@ -81,7 +81,7 @@ class Execution:
     # for which rows of the argument it turned anything away (None: for all).
     hops_max: int | None = None
     cut: list[IntArray | None] = field(default_factory=list)
-    # Of a read in parts: the scan that is divided (``parts.py``), which part, and of how many.
+    # Of a read in parts: the scan that is divided (``parts.py``), its first id, and its end.
     part: tuple[Operator, int, int] | None = None
     # In a plan that runs in stages: the rows of the stage before the one at work.
     previous: Sequence[Chunk] = ()
@@ -91,12 +91,11 @@ class Execution:
     # The counts of patterns whose rows ascend by their first output (``ordered_groups.py``).
     ascending: set[Operator] = field(default_factory=set)
 
-    def ids_of(self, scan: Operator, end: int) -> tuple[int, int | None]:
-        """Where a scan begins, and the id before which it ends: all of ``end`` ids, or a part."""
+    def ids_of(self, scan: Operator) -> tuple[int, int | None]:
+        """Where a scan begins, and the id before which it ends if it gives only a part."""
         if self.part is None or self.part[0] is not scan:
             return 0, None
-        _, number, count = self.part
-        return end * number // count, end * (number + 1) // count
+        return self.part[1:]
 
     def shorter(self, maximum: int | None) -> int | None:
         """The limit of a pattern, or that of this run if it is lower."""

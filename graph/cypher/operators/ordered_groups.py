@@ -85,7 +85,10 @@ def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeO
         labels = [label for name, label in input.plan.pattern.labels if name == node]
     else:
         return None
-    if type(input.input) is not ArgumentOperator or node in replaced:
+    below = input.input
+    if type(below) is NodeScanOperator and below.variable == node and below.equal is None:
+        below = below.input  # a count for the nodes of a scan, as in a part of a read
+    if type(below) is not ArgumentOperator or node in replaced:
         return None
     found: list[tuple[int, str | None]] = []
     for place, (_, value) in enumerate(keys):

@@ -1,49 +1,168 @@
-"""A read in parts: several runs of one plan, each of which begins with a part of the nodes.
+"""One part of a read: a run of some operators whose first scan gives only a range of ids.
 
-That works if the plan looks at one row at a time, and begins with a scan of all nodes or
-relationships, or of those with a label or type. Then the parts have all rows between them, and none
-twice. Any other plan runs as a whole in the first part, and the others have no rows.
+The parts of all ranges have all rows between them, and none twice (``rules/division.py``). A part
+that a worker runs has a budget of its own, and holds its rows until the statement takes them.
 """
 
 from __future__ import annotations
 
-from rayft.graph.cypher.operators.apply import OptionalOperator, RollUpOperator, SemiApplyOperator
-from rayft.graph.cypher.operators.base import ArgumentOperator, Operator
-from rayft.graph.cypher.operators.expand import DegreeOperator, ExpandIntoOperator, ExpandOperator
-from rayft.graph.cypher.operators.rows import (
-    AsEntityOperator,
-    BuildPathOperator,
-    ExtendOperator,
-    FilterOperator,
-    ProjectOperator,
-    PruneOperator,
-    UnwindOperator,
-)
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from msgspec import Struct, msgpack
+
+from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
+from rayft.graph.cypher.operators.profile import Measured, Profile, ProfiledBudget
 from rayft.graph.cypher.operators.scans import NodeScanOperator, RelationshipScanOperator
+from rayft.graph.cypher.runtime.budget import Budget, QueryLimits, chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
+from rayft.graph.errors import LimitError
+from rayft.graph.restricted.estimates import counts_of
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import NODE
+from rayft.graph.values.vector import Chunk, IntArray
 
-__all__ = ["divisible_scan"]
+__all__ = [
+    "IdRange",
+    "InPartOperator",
+    "Outcome",
+    "PartRun",
+    "equal_range",
+    "id_ranges",
+    "in_range",
+    "pages_of",
+]
 
-_ROW_BY_ROW = (
-    AsEntityOperator,
-    BuildPathOperator,
-    DegreeOperator,
-    ExpandIntoOperator,
-    ExpandOperator,
-    ExtendOperator,
-    FilterOperator,
-    OptionalOperator,
-    ProjectOperator,
-    PruneOperator,
-    RollUpOperator,
-    SemiApplyOperator,
-    UnwindOperator,
-)
+# The first id of a part, and the one before which it ends.
+IdRange = tuple[int, int]
+# A part with more rows is left to the statement's own thread, which need not hold them.
+ROWS_BYTES_MAX = 16 << 20
+_PAGE_IDS = 1 << 17
+_END = 1 << 62
 
 
-def divisible_scan(operator: Operator) -> Operator | None:
-    """The scan below ``operator`` that can be divided among several runs, if there is one."""
-    while type(operator) in _ROW_BY_ROW:
-        operator = operator.input  # type: ignore[attr-defined]  # each of these has one
-    if not isinstance(operator, (NodeScanOperator, RelationshipScanOperator)):
-        return None
-    return operator if type(operator.input) is ArgumentOperator else None
+class InPartOperator(Operator):
+    """The rows whose node is in the range of the part at hand."""
+
+    __slots__ = ("input", "variable")
+
+    def __init__(self, input: Operator, variable: str) -> None:
+        self.input = input
+        self.variable = variable
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        first, end = execution.ids_of(self)
+        for chunk in self.input.stream(execution):
+            ids = chunk.columns[self.variable].data
+            rows = ((ids >= first) & (ids < (_END if end is None else end))).nonzero()[0]
+            if len(rows):
+                yield chunk.take(rows, len(rows))
+
+
+def _first_scan(operator: Any) -> Operator:
+    """The lowest operator that can give a range of ids."""
+    found = None
+    while operator is not None:
+        if isinstance(operator, (InPartOperator, NodeScanOperator, RelationshipScanOperator)):
+            found = operator
+        operator = getattr(operator, "input", None)
+    assert found is not None, "only a plan that begins with a scan is divided"
+    return found
+
+
+def in_range(operator: Operator, execution: Execution, ids: IdRange) -> Iterator[Chunk]:
+    """The rows of one part of some operators."""
+    return operator.stream(replace(execution, part=(_first_scan(operator), *ids)))
+
+
+def equal_range(operator: Operator, root: GraphReads, number: int, count: int) -> IdRange:
+    """One of ``count`` equal ranges of all ids, for a part that knows nothing of the others."""
+    of_nodes = isinstance(_first_scan(operator), NodeScanOperator)
+    end = root.next_node_id if of_nodes else root.next_relationship_id
+    return end * number // count, end * (number + 1) // count
+
+
+def pages_of(root: GraphReads, entity: str, label: str | None) -> Iterator[IntArray]:
+    """The ascending ids of the nodes with a label, or of the relationships of a type."""
+    scan = root.scan_nodes if entity == NODE else root.scan_relationships
+    start: int | None = 0
+    while start is not None:
+        ids, start = scan(label, start, _PAGE_IDS)
+        yield ids
+
+
+def id_ranges(execution: Execution, entity: str, label: str | None, count: int) -> list[IdRange]:
+    """About ``count`` ranges that cover all ids, with equally many of a label or type in each."""
+    counts = counts_of(root := execution.context.root)
+    if entity == NODE:
+        total = counts.node_count if label is None else counts.label_count(label)
+    else:
+        total = counts.relationship_count if label is None else counts.type_count(label)
+    size, seen, firsts = max(-(-total // count), 1), 0, list[int]()
+    for ids in pages_of(root, entity, label):
+        execution.budget.check()
+        firsts += ids[-seen % size :: size].tolist()
+        seen += len(ids)
+    cuts = firsts[1 :: -(-len(firsts) // count) or 1]  # the total of a view is an estimate
+    return list(zip([0, *cuts], [*cuts, _END], strict=True))
+
+
+class _PackedOutcome(Struct, array_like=True):
+    rows: list[PackedChunk]
+    values_bytes: int
+    seconds: float
+    measured: dict[int, Measured]
+
+
+class Outcome(Struct):
+    """What a part has given."""
+
+    rows: list[Chunk]
+    values_bytes: int  # of the long strings and lists in the rows
+    seconds: float  # of processor time
+    measured: dict[int, Measured]  # for PROFILE
+
+    @property
+    def size_bytes(self) -> int:
+        return self.values_bytes + sum(map(chunk_bytes, self.rows))
+
+    def encode(self) -> bytes:
+        """Raises ``GraphError`` or ``ValueError`` if a value cannot be sent."""
+        rows = [pack_chunk(chunk) for chunk in self.rows]
+        return msgpack.encode(_PackedOutcome(rows, self.values_bytes, self.seconds, self.measured))
+
+    @staticmethod
+    def decode(data: bytes) -> Outcome:
+        """Raises ``GraphError`` or ``ValueError`` if the bytes are malformed."""
+        packed = msgpack.decode(data, type=_PackedOutcome)
+        rows = [unpack_chunk(chunk) for chunk in packed.rows]
+        return Outcome(rows, packed.values_bytes, packed.seconds, packed.measured)
+
+
+class PartRun:
+    """A worker's run of one part, under its own limits. Others may read ``budget`` meanwhile."""
+
+    __slots__ = ("_execution", "budget")
+
+    def __init__(self, context: Context, limits: QueryLimits, *, is_profiled: bool) -> None:
+        profile = Profile(limits.clock) if is_profiled else None
+        budget = self.budget = (
+            Budget(limits) if profile is None else ProfiledBudget(limits, profile)
+        )
+        context = replace(context, deadline_check=budget.check, budget=budget, check_deleted=False)
+        self._execution = Execution(context, budget, ONE_ROW, limits.chunk_rows, profile=profile)
+
+    def outcome(self, operator: Operator, ids: IdRange, seconds: Callable[[], float]) -> Outcome:
+        """Run the part to its end. Raises what its operators raise, and ``LimitError``."""
+        began, budget, profile = seconds(), self.budget, self._execution.profile
+        rows, size_bytes = [], 0
+        for chunk in in_range(operator, self._execution, ids):
+            rows.append(chunk)
+            size_bytes += chunk_bytes(chunk)
+            budget.charge(chunk_bytes(chunk))
+            if size_bytes > ROWS_BYTES_MAX:
+                raise LimitError("A part has more rows than a worker holds.")
+        measured = {} if profile is None else profile.operators
+        return Outcome(rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured)

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from rayft.graph.cypher.plan import Plan
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.values.vector import Chunk
 
@@ -32,10 +33,14 @@ class Measured:
 class Profile:
     """The measurements of one run, by the operators' numbers."""
 
-    __slots__ = ("_at_work", "_clock", "_since", "operators")
+    __slots__ = ("_at_work", "_clock", "_since", "operators", "parts", "plan")
 
     def __init__(self, clock: Callable[[], float] | None) -> None:
         self.operators: dict[int, Measured] = {}
+        # The divided plan, if that has run. For each gather, the processor seconds of its parts by
+        # worker; the statement's own thread is "".
+        self.plan: Plan | None = None
+        self.parts: dict[int, dict[str, list[float]]] = {}
         self._clock = clock
         self._at_work: list[Measured] = []
         self._since = 0.0
@@ -59,6 +64,21 @@ class Profile:
                 return
             measured.rows += chunk.length
             yield chunk
+
+    def begin(self, plan: Plan | None) -> None:
+        """Forget all measurements, because the divided plan runs, or with None the usual one."""
+        self.plan, self.operators, self.parts = plan, {}, {}
+
+    def add_part(self, gather: int, worker: str, seconds: float) -> None:
+        self.parts.setdefault(gather, {}).setdefault(worker, []).append(seconds)
+
+    def add(self, part: dict[int, Measured], first: int) -> None:
+        """Add the measurements of a part, whose operator 0 has the number ``first`` here."""
+        for number, more in part.items():
+            measured = self.operators.setdefault(first + number, Measured())
+            measured.rows += more.rows
+            measured.seconds += more.seconds
+            measured.peak_bytes = max(measured.peak_bytes, more.peak_bytes)
 
     def charged(self, size_bytes: int) -> None:
         """Add a charge or release of memory to the operator that is running."""

@@ -78,7 +78,7 @@ class NodeScanOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root, rows = execution.context.root, execution.chunk_rows
-        first, end = execution.ids_of(self, root.next_node_id)
+        first, end = execution.ids_of(self)
         sizes = page_sizes(execution, FEW_ROWS)
         for chunk in self.input.stream(execution):
             holders = self._holders(execution)
@@ -197,7 +197,7 @@ class RelationshipScanOperator(Operator):
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
         root, rows = execution.context.root, execution.chunk_rows
-        first, end = execution.ids_of(self, root.next_relationship_id)
+        first, end = execution.ids_of(self)
         sizes = page_sizes(execution, FEW_ROWS)
         types: tuple[str | None, ...] = tuple(dict.fromkeys(self.types)) or (None,)
         for chunk in self.input.stream(execution):

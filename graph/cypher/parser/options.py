@@ -1,8 +1,8 @@
 """What may stand before a query: ``CYPHER 5 runtime=slotted``.
 
-The version chooses what differs between Cypher 5 and 25. The options choose between Neo4j's
-planners and runtimes: there is one of each here, so they change nothing, but a misspelt one is
-refused as in Neo4j.
+The version chooses what differs between Cypher 5 and 25, and ``runtime=parallel`` divides a read.
+The other options choose between Neo4j's planners and runtimes. They change nothing here, but a
+misspelt one is refused as in Neo4j.
 """
 
 from __future__ import annotations
@@ -36,8 +36,8 @@ _NAMES: Final = {name.lower(): name for name in _OPTIONS}
 _ARGUMENT_ERROR: Final = "Neo.ClientError.Statement.ArgumentError"
 
 
-def read_options(parser: Cursor) -> str | None:
-    """Read any ``CYPHER ...`` options, and return the version that they ask for.
+def read_options(parser: Cursor) -> tuple[str | None, str | None]:
+    """Read any ``CYPHER ...`` options, and return the version and the runtime that they ask for.
 
     Raises:
         CypherSyntaxError: there is no such version, option or value, or two exclude each other.
@@ -52,7 +52,7 @@ def read_options(parser: Cursor) -> str | None:
             parser.at += 1
         while parser.kinds[parser.at + 1] == "=" and parser.is_name():
             _read_option(parser, given)
-    return given.get("cypher version")
+    return given.get("cypher version"), given.get("runtime")
 
 
 def _read_option(parser: Cursor, given: dict[str, str]) -> None:

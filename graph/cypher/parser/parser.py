@@ -119,6 +119,7 @@ class Parser(ExpressionParser):
     _given: Sequence[str] = ()
     # The databases of USE clauses by their places in the text, if the caller collects them.
     uses: dict[tuple[int, int], str] | None = None
+    _is_parallel = False  # the statement has ``CYPHER runtime=parallel``
     after_use = False  # such a clause was read, and the query that it belongs to has not begun
     partial = False  # a part of the statement has no such clause
 
@@ -165,7 +166,7 @@ class Parser(ExpressionParser):
         if self.kinds[self.at] == "NAME":
             read_memory_limit(self, "QUERY")
         query = query if rows is None else in_batches(self, query, rows)
-        return replace(query, mode=mode, version=self.asked)
+        return replace(query, mode=mode, version=self.asked, is_parallel=self._is_parallel)
 
     def _fail_at_end(self, statement: Statement | Command) -> None:
         if not isinstance(statement, Query):
@@ -194,7 +195,8 @@ class Parser(ExpressionParser):
 
         :raises CypherSyntaxError: there is no such version or option.
         """
-        version = read_options(self)
+        version, runtime = read_options(self)
+        self._is_parallel |= runtime == "parallel"
         if version is not None:
             self.asked, self.memgraph = version, False
 

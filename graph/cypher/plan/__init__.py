@@ -37,6 +37,7 @@ from rayft.graph.cypher.plan.joins import (
     SemiApply,
     Union,
 )
+from rayft.graph.cypher.plan.parts import Gather, InPart
 from rayft.graph.cypher.plan.paths import Repeat, SelectPaths, StepNodes, Transition
 from rayft.graph.cypher.plan.patterns import (
     AsEntity,
@@ -136,10 +137,12 @@ __all__ = [
     "ExpandEnds",
     "Extend",
     "Filter",
+    "Gather",
     "Guard",
     "HashJoin",
     "Hop",
     "IdSeek",
+    "InPart",
     "IndexArea",
     "IndexIn",
     "IndexRange",

@@ -15,7 +15,7 @@ from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
 from rayft.graph.cypher.syntax import Case, Expression, IsNull, Literal, Variable
 
-__all__ = ["heeds_duplicates", "measurable", "takes_weights", "with_weights"]
+__all__ = ["heeds_duplicates", "measurable", "takes_weights", "unless_null", "with_weights"]
 
 
 def heeds_duplicates(item: p.AggregateItem) -> bool:
@@ -71,13 +71,14 @@ def with_weights(
 def _weighted(item: p.AggregateItem, weight: Variable) -> tuple[str, tuple[Expression, ...]]:
     if item.function != "count":
         return item.function, (*item.arguments, weight)
-    return "sum", (_unless_null(item.arguments[0], weight) if item.arguments else weight,)
+    return "sum", (unless_null(item.arguments[0], weight) if item.arguments else weight,)
 
 
 def _of_one_match(measure: p.Measure) -> tuple[str, Expression]:
     is_count = measure.function == "count"
-    return measure.name, _unless_null(measure.value, Literal(1)) if is_count else measure.value
+    return measure.name, unless_null(measure.value, Literal(1)) if is_count else measure.value
 
 
-def _unless_null(value: Expression, number: Expression) -> Expression:
+def unless_null(value: Expression, number: Expression) -> Expression:
+    """An expression for ``number``, or for 0 where ``value`` is null."""
     return Case(None, ((IsNull(value, False), Literal(0)),), number)

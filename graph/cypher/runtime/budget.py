@@ -23,6 +23,7 @@ from typing import Any, NamedTuple, Protocol
 
 from msgspec import Struct
 
+from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.errors import LimitError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import Authorize, Right
@@ -113,6 +114,8 @@ class QueryLimits(Struct, eq=False):
     restrictions: Restrictions | None = None
     # Whether it may store maps and nested lists as property values.
     nested_properties: bool = False
+    # Who runs the parts of a long read (``division.py``); None: it runs in one piece.
+    workers: Workers | None = None
 
     def validate(self) -> None:
         """Raises ValueError for limits that make no sense."""

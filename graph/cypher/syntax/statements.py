@@ -32,12 +32,14 @@ class Query:
     """One or more single queries joined by UNION; ``union_all[i]`` joins part i and i + 1.
 
     ``version``: of Cypher, if it is a whole statement and one was chosen.
+    ``is_parallel``: the statement has ``CYPHER runtime=parallel``.
     """
 
     parts: tuple[SingleQuery, ...]
     union_all: tuple[bool, ...]
     mode: Mode = Mode.RUN
     version: str = ""
+    is_parallel: bool = False
 
 
 @dataclass(frozen=True, slots=True)

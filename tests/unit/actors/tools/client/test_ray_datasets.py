@@ -65,7 +65,7 @@ def parts(db: rayft.Database, query: str) -> list[list[Any]]:
         ("MATCH (a:A) RETURN count(a)", False),
         ("MATCH (a:A) RETURN DISTINCT a.x % 7", False),
         ("MATCH (a:A) RETURN a.x ORDER BY a.x DESC LIMIT 10", False),
-        ("MATCH (a:A {x: 1}), (b:B) RETURN b.x", False),
+        ("MATCH (a:A {x: 1}), (b:B) RETURN b.x", True),
         ("UNWIND range(1, 5) AS x RETURN x", False),
         ("CALL db.labels() YIELD label RETURN label", False),
     ],

@@ -1,0 +1,217 @@
+"""When a read runs in parts: the choice between its plan and the divided one.
+
+Estimates of rows are often wrong by orders of magnitude, so times decide. A read is *tried* in
+parts if it has taken long before, or, on its first run, if it is expected to have many rows and its
+parts repeat no work. One part from the middle then shows whether dividing pays. If it does not, the
+parts are stopped and the read runs in one piece. So does one whose divided plan fails before its
+first row, since that plan may need more memory, or overflow in a partial sum.
+
+With ``CYPHER runtime=parallel`` a read is divided whether that pays or not.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterator
+from functools import partial
+from typing import NamedTuple
+
+from rayft.graph.cypher.compiler import compile_plan, walk
+from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
+from rayft.graph.cypher.operators.gather import DividedRun, NotDivided
+from rayft.graph.cypher.operators.parts import Outcome, equal_range, in_range
+from rayft.graph.cypher.plan import Gather, Plan
+from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import NODE
+from rayft.graph.values.vector import Chunk
+
+__all__ = ["Division", "one_part"]
+
+# A read that takes less processor time gains too little, and its parts are too small.
+LONG_SECONDS = 0.2
+# One with fewer expected rows in each of its steps is not tried on its first run.
+_MANY_ROWS = 500_000
+# A first run fills caches, which parts would be compared with. In so long a one they do not matter.
+_WARM_SECONDS = 5.0
+# The statement's thread takes about so long for a row of a part, and may take this share of all.
+_MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
+# Parts that repeat work must promise to end within this share of the time of one piece. They take
+# longer, since threads wait for the interpreter's lock, and the middle part has no hubs.
+_TIME_SHARE = 0.55
+# After dividing has not paid, so many runs are in one piece, and more after each further time.
+_PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
+
+
+def one_part(
+    plan: Plan, operator: Operator, execution: Execution, number: int, count: int
+) -> Iterator[Chunk]:
+    """The rows of one of ``count`` runs of a plan, which a client such as Ray Data joins.
+
+    If those rows would need a merge, the first part has them all.
+    """
+    if is_row_by_row(plan):
+        ids = equal_range(operator, execution.context.root, number, count)
+        return in_range(operator, execution, ids)
+    return iter(()) if number else operator.stream(execution)
+
+
+class _Divided(NamedTuple):
+    plan: Plan
+    operator: Operator
+    is_linear: bool
+
+
+class _Timer:
+    """The processor time and the elapsed time that a read's chunks have taken."""
+
+    __slots__ = ("_clock", "_thread_seconds", "elapsed", "seconds")
+
+    def __init__(self, thread_seconds: Callable[[], float], clock: Callable[[], float]) -> None:
+        self._thread_seconds, self._clock = thread_seconds, clock
+        self.seconds = self.elapsed = 0.0
+
+    def watch(self, chunks: Iterator[Chunk]) -> Iterator[Chunk]:
+        while True:
+            seconds, now = self._thread_seconds(), self._clock()
+            chunk = next(chunks, None)
+            self.seconds += self._thread_seconds() - seconds
+            self.elapsed += self._clock() - now
+            if chunk is None:
+                return
+            yield chunk
+
+
+class Division:
+    """The ways to run one plan, and how long they have taken.
+
+    Threads share it without a lock, because a lost update only changes a later choice.
+    """
+
+    __slots__ = (
+        "_divided",
+        "_is_made",
+        "_next_pause",
+        "_operator",
+        "_pause",
+        "_plan",
+        "_runs",
+        "_seconds",
+    )
+
+    def __init__(self, plan: Plan, operator: Operator) -> None:
+        self._plan, self._operator = plan, operator
+        self._divided: _Divided | None = None
+        self._is_made = False
+        self._runs = 0  # in one piece
+        self._seconds = 0.0  # of processor time, of the last of those
+        self._pause, self._next_pause = 0, _PAUSE_RUNS
+
+    def explained(self, root: GraphReads) -> Plan:
+        """The plan that ``runtime=parallel`` runs."""
+        found = self._made(root)
+        return self._plan if found is None else found.plan
+
+    def rows(self, execution: Execution, limits: QueryLimits, *, is_asked: bool) -> Iterator[Chunk]:
+        """All rows of the read. ``is_asked``: it has ``runtime=parallel``."""
+        assert limits.workers is not None, "a read without workers runs its operators"
+        may_divide = execution.argument is ONE_ROW and execution.chunk_rows > 1
+        if may_divide and (is_asked or self._may_pay(execution.context.root)):
+            is_done = yield from self._in_parts(execution, limits, is_asked)
+            if is_done:
+                return
+        timer = _Timer(limits.workers.thread_seconds, execution.budget.seconds)
+        yield from timer.watch(self._operator.stream(execution))
+        self._runs, self._seconds = self._runs + 1, timer.seconds
+
+    def _made(self, root: GraphReads) -> _Divided | None:
+        def is_unique(label: str, key: str) -> bool:
+            rules = root.schema.rules_on([(NODE, label)])
+            return any(rule.indexed and rule.properties == (key,) for rule in rules)
+
+        if not self._is_made and is_pure(self._plan) and not root.dangling:
+            plan = divided(self._plan, is_unique)
+            if gathers := [node for node in walk(plan) if isinstance(node, Gather)]:
+                is_linear = all(gather.is_linear for gather in gathers)
+                self._divided = _Divided(plan, compile_plan(plan, {}, {}), is_linear)
+        self._is_made = True
+        return self._divided
+
+    def _may_pay(self, root: GraphReads) -> bool:
+        if self._runs and self._seconds < LONG_SECONDS:
+            return False
+        if self._pause > 0:
+            self._pause -= 1
+            return False
+        if not self._runs and all(node.rows < _MANY_ROWS for node in walk(self._plan)):
+            return False
+        found = self._made(root)
+        is_warm = self._runs > 1 or self._seconds >= _WARM_SECONDS
+        return found is not None and (found.is_linear or is_warm)
+
+    def _in_parts(
+        self, execution: Execution, limits: QueryLimits, is_asked: bool
+    ) -> Generator[Chunk, None, bool]:
+        """Yield the rows of the divided plan and return True, or else yield none."""
+        found, workers, budget = (
+            self._made(execution.context.root),
+            limits.workers,
+            execution.budget,
+        )
+        if found is None or workers is None:
+            return False
+        queue = workers.open(limits.owner, is_asked=is_asked)
+        if not queue.size:
+            queue.close()
+            return False
+        judge = None if is_asked else partial(self._judge, found, queue.size)
+        run = DividedRun(queue, limits, workers.thread_seconds, judge, not self._runs, 1 + is_asked)
+        execution.context.cache[DividedRun] = run
+        timer, used_bytes = _Timer(workers.thread_seconds, budget.seconds), budget.used_bytes
+        profile, has_rows = execution.profile, False
+        try:
+            if profile is not None:
+                profile.begin(found.plan)
+            for chunk in timer.watch(found.operator.stream(execution)):
+                has_rows, run.judge = True, None
+                yield chunk
+        except (GraphError, NotDivided, OverflowError):
+            if has_rows:
+                raise
+        else:
+            self._learn(timer.seconds + run.workers_seconds, timer.elapsed)
+            return True
+        finally:
+            queue.close()
+        budget.release(budget.used_bytes - used_bytes)
+        budget.check()
+        if profile is not None:
+            profile.begin(None)
+        if self._runs:
+            self._begin_pause()
+        return False
+
+    def _judge(self, found: _Divided, workers: int, part: Outcome | None, count: int) -> None:
+        """Raise ``NotDivided`` unless ``count`` parts like this one would end sooner than one."""
+        if part is None or count < 2:
+            raise NotDivided
+        seconds, rows = count * part.seconds, count * sum(chunk.length for chunk in part.rows)
+        if not self._runs and seconds < LONG_SECONDS:
+            raise NotDivided
+        if rows * _MERGE_SECONDS > _MERGE_SHARE * max(seconds, self._seconds):
+            raise NotDivided
+        if not found.is_linear and seconds > _TIME_SHARE * workers * self._seconds:
+            raise NotDivided
+
+    def _learn(self, seconds: float, elapsed: float) -> None:
+        """Take note of a run in parts, by the processor time of all its threads."""
+        if seconds < max(self._seconds / 2, LONG_SECONDS):  # as it has other parameters now
+            self._runs, self._seconds = max(self._runs, 1), 0.0
+        elif self._runs and elapsed > self._seconds:
+            self._begin_pause()
+        else:
+            self._next_pause = _PAUSE_RUNS
+
+    def _begin_pause(self) -> None:
+        self._pause, self._next_pause = self._next_pause, min(2 * self._next_pause, _PAUSE_RUNS_MAX)

@@ -1,0 +1,263 @@
+"""The operator of ``Gather``: it has workers run the parts of its input, and yields their rows.
+
+Rows leave in the order of the parts, whichever ends first, so the answer does not depend on the
+workers. The statement's thread keeps each worker supplied, and runs a part itself if that has come
+back undone or if there is no worker.
+
+The memory of all parts counts towards the statement's limit. While the statement waits, it adds up
+what they hold. If that is more than it has left, it stops them and goes on alone.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import cached_property
+
+from msgspec import Struct, msgpack, structs
+
+from rayft.graph.cypher.operators.base import Execution, Operator, slices
+from rayft.graph.cypher.operators.parts import (
+    IdRange,
+    Outcome,
+    PartRun,
+    id_ranges,
+    in_range,
+    pages_of,
+)
+from rayft.graph.cypher.plan import Gather
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.cypher.runtime.part_codec import pack_tree
+from rayft.graph.cypher.runtime.workers import PartQueue
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.value_codec import encode_value
+from rayft.graph.values.vector import Chunk, Kind
+
+__all__ = ["DividedRun", "GatherOperator", "NotDivided", "Task"]
+
+# Parts for each worker. Fewer are made where each repeats some work.
+_LINEAR_PARTS, _OTHER_PARTS, _PARTS_MAX = 16, 4, 1_024
+# No further part is begun while the rows of finished ones take so much.
+_WAITING_BYTES_MAX = 64 << 20
+# So often the statement looks at its limits while it waits.
+_LOOK_SECONDS = 0.02
+
+
+class NotDivided(Exception):
+    """The statement is to run in one piece after all. None of its rows has left."""
+
+
+class Task(Struct, array_like=True):
+    """A part as another process gets it. It has the statement's parameters by other means."""
+
+    plan: bytes
+    ids: IdRange
+    times: bytes  # of the statement, and of its transaction
+    is_profiled: bool
+
+
+@dataclass(slots=True)
+class DividedRun:
+    """What the gathers of one run share. It stands in the cache of the run's context.
+
+    ``judge`` gets the outcome of a part from the middle, or None, and the number of parts. It may
+    raise ``NotDivided``. Without it, the statement is divided whether that pays or not. If it
+    ``is_doubtful``, no other part is begun before that one has been judged.
+    """
+
+    queue: PartQueue
+    limits: QueryLimits
+    thread_seconds: Callable[[], float]
+    judge: Callable[[Outcome | None, int], None] | None
+    is_doubtful: bool = False
+    parts_each: int = 1  # multiplies the parts for each worker
+    workers_seconds: float = 0.0  # of processor time
+
+
+class GatherOperator(Operator):
+    """Yields the rows of all parts of its input."""
+
+    __slots__ = ("input", "plan")
+
+    def __init__(self, input: Operator, plan: Gather) -> None:
+        self.input = input
+        self.plan = plan
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        gathering = _Gathering(self, execution.limited(0))
+        try:
+            yield from gathering.rows()
+        finally:
+            gathering.stop_workers()
+
+
+class _Flag:
+    is_set = False
+
+    def __call__(self) -> bool:
+        return self.is_set
+
+
+class _Part:
+    """A part as workers see it (``runtime/workers.py``)."""
+
+    __slots__ = ("_gathering", "_outcome", "_run", "_sent", "ids", "is_back", "is_put", "worker")
+
+    def __init__(self, gathering: _Gathering, ids: IdRange) -> None:
+        self._gathering = gathering
+        self._run: PartRun | None = None
+        self._outcome: Outcome | None = None
+        self._sent = b""
+        self.ids = ids
+        self.is_put = self.is_back = False
+        self.worker = ""
+
+    @property
+    def held_bytes(self) -> int:
+        run = self._run
+        return len(self._sent) + (0 if run is None else run.budget.used_bytes)
+
+    def run(self, worker: str) -> None:
+        gathering, self.worker = self._gathering, worker
+        if gathering.is_stopped():
+            return
+        run = self._run = gathering.new_run(worker)
+        try:
+            self._outcome = run.outcome(gathering.input, self.ids, gathering.shared.thread_seconds)
+        except Exception:  # the statement's thread will meet it, too, unless it was a limit
+            self._run = None
+
+    def task(self) -> bytes:
+        return msgpack.encode(structs.replace(self._gathering.task, ids=self.ids))
+
+    def finish(self, worker: str, outcome: bytes) -> None:
+        self.worker, self._sent = worker, outcome
+
+    def outcome(self) -> Outcome | None:
+        """What a part that is back has given; None if it is undone."""
+        if self._sent and self._outcome is None:
+            with suppress(GraphError, ValueError):
+                self._outcome = Outcome.decode(self._sent)
+        return self._outcome
+
+
+class _Gathering:
+    """One run of a ``GatherOperator``. Workers only call ``new_run``, and read the rest."""
+
+    def __init__(self, operator: GatherOperator, execution: Execution) -> None:
+        self.input, self._operator, self._execution = operator.input, operator, execution
+        self.shared: DividedRun = execution.context.cache[DividedRun]
+        self.is_stopped = _Flag()  # no worker is to go on
+        self._size = max(self.shared.queue.size, 1)
+        self._caches: dict[str, dict[object, object]] = {}
+        self._limits = structs.replace(
+            self.shared.limits,
+            cancelled=self.is_stopped,
+            memory=None,
+            memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
+        )
+        self._parts: list[_Part] = []  # whose rows have not left
+        self._undone = 0
+
+    @cached_property
+    def task(self) -> Task:
+        context, plan = (
+            self._execution.context,
+            msgpack.encode(pack_tree(self._operator.plan.input)),
+        )
+        times = encode_value([context.now, context.begun])
+        return Task(plan, (0, 0), times, self._execution.profile is not None)
+
+    def new_run(self, worker: str) -> PartRun:
+        context = replace(self._execution.context, cache=self._caches.setdefault(worker, {}))
+        return PartRun(context, self._limits, is_profiled=self._execution.profile is not None)
+
+    def rows(self) -> Iterator[Chunk]:
+        execution, plan, shared = self._execution, self._operator.plan, self.shared
+        self._check_keys()
+        each = shared.parts_each * (_LINEAR_PARTS if plan.is_linear else _OTHER_PARTS)
+        ranges = id_ranges(execution, plan.entity, plan.label, min(each * self._size, _PARTS_MAX))
+        parts = [_Part(self, ids) for ids in ranges]
+        if shared.judge is not None:
+            middle = parts[len(parts) // 2]
+            self._parts = [middle] if shared.is_doubtful else parts
+            shared.judge(self._await(middle), len(parts))
+        self._parts = parts
+        for ids in ranges:
+            outcome = self._await(self._parts[0]) if self._parts else None
+            worker = self._parts.pop(0).worker if self._parts else ""
+            if outcome is not None:
+                self._supply(None)
+                yield from self._rows_of(outcome, worker)
+                continue
+            began = shared.thread_seconds()
+            yield from in_range(self.input, execution, ids)
+            if execution.profile is not None:
+                seconds = max(shared.thread_seconds() - began, 0.0)
+                execution.profile.add_part(self._operator.number, "", seconds)
+
+    def _check_keys(self) -> None:
+        """Raise ``NotDivided`` unless the unique keys tell all first nodes apart."""
+        plan, root = self._operator.plan, self._execution.context.root
+        for ids in pages_of(root, plan.entity, plan.label) if plan.unique_keys else ():
+            self._execution.budget.check()
+            for values in (root.node_property(ids, key) for key in plan.unique_keys if len(ids)):
+                if values.kind not in (Kind.INT, Kind.STRING) or values.null_mask().any():
+                    raise NotDivided
+
+    def _rows_of(self, outcome: Outcome, worker: str) -> Iterator[Chunk]:
+        budget, profile = self._execution.budget, self._execution.profile
+        self.shared.workers_seconds += outcome.seconds
+        if profile is not None:
+            profile.add_part(self._operator.number, worker, outcome.seconds)
+            profile.add(
+                outcome.measured, 0 if worker in self._caches else self._operator.number + 1
+            )
+        budget.charge(outcome.values_bytes)
+        holdings = budget.holdings
+        for chunk in outcome.rows:
+            yield from slices(chunk, self._execution.chunk_rows)
+        budget.returned(outcome.values_bytes, holdings)
+
+    def _supply(self, needed: _Part | None) -> None:
+        """Put parts into the queue, so that each worker has one more than it runs."""
+        queue, parts = self.shared.queue, self._parts
+        room = 2 * queue.size
+        if room and needed is not None and not needed.is_put:
+            needed.is_put = True
+            queue.put(needed)
+        room -= sum([part.is_put and not part.is_back for part in parts])
+        if sum([part.held_bytes for part in parts if part.is_back]) < _WAITING_BYTES_MAX:
+            for part in [part for part in parts if not part.is_put][: max(room, 0)]:
+                part.is_put = True
+                queue.put(part)
+
+    def _await(self, needed: _Part) -> Outcome | None:
+        """Wait for a part. None: it is left to this thread."""
+        budget, charged = self._execution.budget, 0
+        try:
+            while not needed.is_back:
+                self._supply(needed)
+                if not needed.is_put:
+                    return None
+                for part in self.shared.queue.take(_LOOK_SECONDS):
+                    part.is_back = True
+                held = sum([part.held_bytes for part in self._parts])
+                if held - charged > budget.left_bytes:
+                    self.stop_workers()
+                    return None
+                more, charged = held - charged, held
+                budget.charge(more) if more > 0 else budget.release(-more)
+                budget.check()
+        finally:
+            budget.release(charged)
+        outcome = needed.outcome()
+        self._undone += outcome is None
+        if self._undone > 2 * self._size:
+            self.stop_workers()
+        return outcome
+
+    def stop_workers(self) -> None:
+        """Drop what workers have done or are doing. This thread runs the remaining parts."""
+        self.is_stopped.is_set, self._parts = True, []

@@ -1,0 +1,231 @@
+"""A second plan for a read, in which the steps above its first scan run in parts.
+
+``MATCH (m:Message)-->(t) RETURN t.name, count(*) AS n ORDER BY n LIMIT 5``::
+
+    Top                          Top
+    Aggregation count(*)         Aggregation sum(n)
+    Expand                       Gather, by ranges of the nodes :Message
+    NodeLabelScan m              Aggregation count(*) AS n
+                                 Expand
+                                 NodeLabelScan m
+
+The parts take all steps that look at one row at a time. They also take an aggregation of which one
+key tells the first nodes apart, because then no group is in two parts. The step behind those is
+done twice if it is an aggregation, DISTINCT or ORDER BY with LIMIT: in each part, and over all.
+
+Precondition: the plan only reads, and calls nothing that is random or has an effect. So any step
+may run again. It is not among ``RULES``, since a statement runs it only when it is long.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.effects import NODES, has_state, is_random, is_write, steps
+from rayft.graph.cypher.rules.counted_patterns import bound_by
+from rayft.graph.cypher.rules.partial_aggregates import in_two_steps
+from rayft.graph.cypher.syntax import Binary, Expression, Property, Variable
+from rayft.graph.storage.schema import NODE, RELATIONSHIP
+
+__all__ = ["divided", "is_pure", "is_row_by_row"]
+
+# Whether a constraint keeps a property unique among the nodes with a label.
+IsUnique = Callable[[str, str], bool]
+# The columns that tell the first nodes apart: with None the node, or else the key of its property.
+_Identities = dict[str, str | None]
+
+_SCANS = (p.AllNodesScan, p.NodeLabelScan, p.RelationshipScan)
+_LOOKUPS = (p.IndexIn, p.IndexRange, p.IndexSeek)
+# What may stand below the first scan, and so runs whole in each part.
+_CHEAP = (p.Extend, p.Filter, p.Project, p.Prune, p.Unwind)
+# The steps that share no work between their input rows.
+_LINEAR: tuple[type, ...] = (*_CHEAP, p.Aggregation, p.Argument, p.Distinct, p.Limit, p.Sort, p.Top)
+_LINEAR += (p.Apply, p.Optional, p.Recall, p.RollUp, p.RowOrder, p.SemiApply)
+_LINEAR += (p.AsEntity, p.BuildPath, p.Degree, p.Expand, p.Repeat, p.StepNodes, p.VariableExpand)
+
+
+def is_pure(plan: p.Plan) -> bool:
+    """Whether a plan gives the same rows wherever and however often it runs on one root."""
+    return not is_random(plan) and not any(map(is_write, steps(plan)))
+
+
+def is_row_by_row(plan: p.Plan) -> bool:
+    """Whether a plan begins with a scan, and its parts have its rows without any merge."""
+    chain = _chain(plan)
+    first = _first_scan(chain)
+    if first is None or not isinstance(chain[first], _SCANS) or has_state(plan):
+        return False
+    return all(map(_is_row_wise, chain[first + 1 :]))
+
+
+def divided(plan: p.Plan, is_unique: IsUnique, *, is_limited: bool = False) -> p.Plan:
+    """A pure plan with a ``Gather`` wherever it can have one; the plan itself if it cannot.
+
+    ``is_limited``: a LIMIT above may need only the first rows.
+    """
+    chain = _chain(plan)
+    if isinstance(union := chain[0], p.Union):
+        is_limited = _is_limited(chain[1:], is_limited)
+        parts = tuple(divided(part, is_unique, is_limited=is_limited) for part in union.parts)
+        is_same = all(a is b for a, b in zip(parts, union.parts, strict=True))
+        return plan if is_same else _stacked(replace(union, parts=parts), chain[1:])
+    chain = [step for each in chain for step in _anchored(each)]
+    first = _first_scan(chain)
+    if first is None:
+        return plan
+    scan, end = chain[first], first + 1
+    entity, label = _scanned(scan)
+    identities: _Identities = {scan.variable: None} if entity == NODE else {}
+    unique_keys: list[str] = []
+    while end < len(chain):
+        step = chain[end]
+        identities_after = _identities(step, identities, lambda key: is_unique(label or "", key))
+        if isinstance(step, p.Aggregation) and identities_after:
+            keys = identities_after.values()
+            unique_keys += [] if None in keys else [*filter(None, keys)][:1]
+        elif not _is_row_wise(step):
+            break
+        identities, end = identities_after, end + 1
+    if _is_limited(chain[end:], is_limited):
+        return plan
+    below = _stacked(chain[0], chain[1 : first + 1])
+    if isinstance(scan, _LOOKUPS):
+        below = p.InPart(below, scan.variable, rows=scan.rows)
+    is_linear = first == 1 and _is_linear(scan, chain[first + 1 : end])
+
+    def gather(part: p.Plan) -> p.Plan:
+        return p.Gather(part, entity, label, is_linear, tuple(unique_keys), rows=part.rows)
+
+    below = _stacked(below, chain[first + 1 : end])
+    if end == len(chain):
+        return gather(below)
+    return _stacked(_merged(replace(chain[end], input=below), gather), chain[end + 1 :])
+
+
+def _chain(plan: Any) -> list[Any]:
+    """The steps through which a plan's rows pass, beginning with the lowest."""
+    found = [plan]
+    while hasattr(found[-1], "input"):
+        found.append(found[-1].input)
+    return found[::-1]
+
+
+def _stacked(plan: p.Plan, chain: list[Any]) -> p.Plan:
+    for step in chain:
+        plan = replace(step, input=plan)
+    return plan
+
+
+def _first_scan(chain: list[Any]) -> int | None:
+    """The place of the step that finds the first nodes or relationships, if it may find many."""
+    place = next((at for at, step in enumerate(chain) if at and not isinstance(step, _CHEAP)), 0)
+    step = chain[place]
+    if not isinstance(chain[0], p.Argument):
+        return None
+    if isinstance(step, _LOOKUPS):
+        is_single = place == 1 and getattr(step, "unique", False)
+        is_fit = step.entity == NODE and not is_single and not getattr(step, "ordered", False)
+        return place if is_fit else None
+    return place if isinstance(step, _SCANS) else None
+
+
+def _scanned(scan: Any) -> tuple[str, str | None]:
+    if isinstance(scan, p.RelationshipScan):
+        return RELATIONSHIP, scan.types[0] if len(scan.types) == 1 else None
+    return NODE, getattr(scan, "label", None)
+
+
+def _anchored(step: Any) -> Iterator[p.Plan]:
+    """The step, or for a count over the whole graph, a scan and the count for its nodes."""
+    if not isinstance(step, p.CountMatches) or step.anchored:
+        yield step
+        return
+    node, listing = step.pattern.nodes[0], _chain(step.inner)
+    at = _first_scan(listing)
+    scan = None if at is None else listing[at]
+    is_first = all(isinstance(below, (p.Argument, p.Prune)) for below in _chain(step.input))
+    if (
+        at is None
+        or not is_first
+        or not isinstance(scan, p.RelationshipScan)
+        or scan.source != node
+    ):
+        yield step
+        return
+    label = next((label for name, label in step.pattern.labels if name == node), None)
+    if label is None:
+        yield p.AllNodesScan(step.input, node, rows=scan.nodes)
+    else:
+        yield p.NodeLabelScan(step.input, node, label, rows=scan.nodes)
+    walk = p.Expand(
+        p.Argument(), node, scan.variable, scan.target, scan.types, scan.direction, rows=scan.rows
+    )
+    yield replace(step, anchored=True, inner=_stacked(walk, listing[at + 1 :]))
+
+
+def _is_row_wise(step: p.Plan) -> bool:
+    return NODES[type(step)].row_wise and not isinstance(step, p.Sort)
+
+
+def _is_limited(above: list[Any], is_limited: bool) -> bool:
+    """Whether some steps may stop their input early, given whether they may be stopped."""
+    for step in above:
+        if isinstance(step, (p.Aggregation, p.Limit, p.Sort, p.Top)):
+            return isinstance(step, p.Limit)
+    return is_limited
+
+
+def _is_linear(scan: p.Plan, chain: list[Any]) -> bool:
+    """Whether the parts of a scan and the steps above it take no longer in sum than one run.
+
+    The store may answer for a bare scan, or for one with a value, without reading each node.
+    """
+    if not isinstance(scan, _SCANS) or getattr(scan, "equal", None) is not None:
+        return False
+    own = [node for step in chain for node in steps(replace(step, input=p.Argument()))]
+    if all(isinstance(node, (p.Argument, p.Project, p.Prune)) for node in own):
+        return False
+    return all(isinstance(node, _LINEAR) and not getattr(node, "reach", False) for node in own)
+
+
+def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], bool]) -> _Identities:
+    """The columns that tell the first nodes apart behind a step."""
+
+    def computed(items: tuple[tuple[str, Expression], ...]) -> _Identities:
+        found: _Identities = {}
+        for name, value in items:
+            match value:
+                case Variable(name=given) if given in known:
+                    found[name] = known[given]
+                case Property(subject=Variable(name=given), key=key) if is_unique(key):
+                    found |= {name: key} if known.get(given, "") is None else {}
+        return found
+
+    if isinstance(step, (p.Aggregation, p.Project)):
+        return computed(step.keys if isinstance(step, p.Aggregation) else step.items)
+    if isinstance(step, p.CountMatches):
+        bound = {*step.pattern.nodes[int(step.anchored) :], *(m.name for m in step.measures)}
+    elif isinstance(step, (p.Degree, p.Unwind)):
+        bound = {step.name if isinstance(step, p.Degree) else step.variable}
+    elif isinstance(step, (p.Filter, p.Prune, p.SemiApply)):
+        bound = set()
+    elif not (bound := {*bound_by(step)}) and not isinstance(step, p.Expand):
+        return {}
+    kept = {name: key for name, key in known.items() if name not in bound}
+    return kept | computed(step.items) if isinstance(step, p.Extend) else kept
+
+
+def _merged(step: Any, gather: Callable[[p.Plan], p.Plan]) -> p.Plan:
+    """The first step that needs all rows, with as much of its work in the parts as is possible."""
+    if isinstance(step, p.Aggregation):
+        return in_two_steps(step, gather)
+    if isinstance(step, p.Distinct):
+        return replace(step, input=gather(step))
+    if isinstance(step, p.Top):
+        limit = step.limit if step.skip is None else Binary("+", step.skip, step.limit)
+        return replace(step, input=gather(replace(step, limit=limit, skip=None)))
+    merged: p.Plan = replace(step, input=gather(step.input))
+    return merged

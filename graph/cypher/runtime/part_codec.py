@@ -1,0 +1,144 @@
+"""Plans and rows as plain values for MessagePack, so that a part can run in another process.
+
+Nothing is unpickled. A plan is rebuilt from a closed list of frozen classes, and a column of
+numbers or ids travels as its array. Within values, a reference is an extension type, and so is
+whatever the store's own encoding has to describe, such as a date.
+"""
+
+from __future__ import annotations
+
+from dataclasses import is_dataclass
+from enum import Enum
+from types import ModuleType
+from typing import Any
+
+import numpy as np
+from msgspec import Struct
+from msgspec.msgpack import Ext
+
+from rayft.graph.cypher.dataclass_fields import field_names
+from rayft.graph.storage.base.value_codec import decode_value, encode_value
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work, objects
+from rayft.graph.values.temporal.wide_dates import refuse_wide
+from rayft.graph.values.vector import Chunk, Kind, Vector
+
+__all__ = ["PackedChunk", "classes_in", "pack_chunk", "pack_tree", "unpack_chunk", "unpack_tree"]
+
+_STORED, _NODE, _RELATIONSHIP, _PATH = range(4)
+_PLAIN = frozenset((type(None), bool, int, float, str))
+_DTYPES = {Kind.BOOL: "?", Kind.FLOAT: "<f8"}
+
+
+class _Column(Struct, array_like=True):
+    kind: Kind
+    numbers: bytes = b""
+    valid: bytes | None = None
+    values: list[Any] = []
+
+
+class PackedChunk(Struct, array_like=True):
+    """A chunk as MessagePack takes it."""
+
+    length: int
+    columns: dict[str, _Column]
+
+
+def pack_chunk(chunk: Chunk) -> PackedChunk:
+    """Raises ``GraphError`` if a value cannot be sent."""
+    return PackedChunk(chunk.length, {name: _packed(v) for name, v in chunk.columns.items()})
+
+
+def unpack_chunk(packed: PackedChunk) -> Chunk:
+    """Raises ``ValueError`` or ``CorruptionError`` if it is malformed."""
+    columns = {name: _vector(column) for name, column in packed.columns.items()}
+    for vector in columns.values():
+        if {len(vector), len(vector if vector.valid is None else vector.valid)} != {packed.length}:
+            raise ValueError("a column has another length than its chunk")
+    return Chunk(columns, packed.length)
+
+
+def _packed(vector: Vector) -> _Column:
+    kind = vector.kind
+    if vector.typed:
+        valid = None if vector.valid is None else vector.valid.tobytes()
+        return _Column(kind, vector.data.astype(_DTYPES.get(kind, "<i8")).tobytes(), valid)
+    values = vector.data.tolist()
+    if kind is Kind.OBJECT:
+        values = [_packed_value(value, Work()) for value in values]
+    return _Column(kind, values=values)
+
+
+def _vector(column: _Column) -> Vector:
+    kind = column.kind
+    if kind >= Kind.STRING:
+        return objects(column.values if kind is Kind.STRING else _value(column.values), kind)
+    valid = None if column.valid is None else np.frombuffer(column.valid, np.bool_)
+    return Vector.of(kind, np.frombuffer(column.numbers, _DTYPES.get(kind, "<i8")), valid)
+
+
+def _packed_value(value: Any, work: Work) -> Any:
+    kind = type(value)
+    if kind in _PLAIN:
+        return value
+    if kind is list or kind is tuple or kind is dict:
+        work.enter(len(value))
+        items = [_packed_value(item, work) for item in (value.values() if kind is dict else value)]
+        work.level -= 1
+        return dict(zip(value, items, strict=True)) if kind is dict else items
+    if kind is NodeRef or kind is RelationshipRef:
+        return Ext(_NODE if kind is NodeRef else _RELATIONSHIP, encode_value(value.id))
+    if kind is PathRef and not value.virtual:
+        return Ext(_PATH, encode_value([value.nodes, value.relationships]))
+    refuse_wide(value, "sent")
+    return Ext(_STORED, encode_value(value))
+
+
+def _value(packed: Any) -> Any:
+    kind = type(packed)
+    if kind is list:
+        return [_value(item) for item in packed]
+    if kind is dict:
+        return {key: _value(item) for key, item in packed.items()}
+    if kind is not Ext:
+        return packed
+    value = decode_value(bytes(packed.data))
+    if packed.code == _PATH:
+        return PathRef(tuple(value[0]), tuple(value[1]))
+    return {_NODE: NodeRef, _RELATIONSHIP: RelationshipRef}.get(packed.code, lambda v: v)(value)
+
+
+def pack_tree(node: Any) -> Any:
+    """A plan or an expression. Raises ``GraphError`` if one of its literals cannot be sent."""
+    kind = type(node)
+    if kind is tuple:
+        return [pack_tree(item) for item in node]
+    if isinstance(node, Enum):
+        return {_class_name(kind): node.name}
+    if (names := field_names(kind)) is not None:
+        return {_class_name(kind): {name: pack_tree(getattr(node, name)) for name in names}}
+    return node if kind in _PLAIN else Ext(_STORED, encode_value(node))
+
+
+def unpack_tree(packed: Any, classes: dict[str, type]) -> Any:
+    """Raises ``ValueError`` or ``CorruptionError`` if it is malformed, or of another version."""
+    if type(packed) is list:
+        return tuple(unpack_tree(item, classes) for item in packed)
+    if type(packed) is not dict:
+        return _value(packed)
+    ((name, fields),) = packed.items()
+    kind: Any = classes.get(name)
+    if isinstance(fields, str) and fields in getattr(kind, "__members__", ()):
+        return kind[fields]
+    if not is_dataclass(kind) or type(fields) is not dict or tuple(fields) != field_names(kind):
+        raise ValueError(f"a plan has an unknown {name}")
+    return kind(**{key: unpack_tree(value, classes) for key, value in fields.items()})
+
+
+def classes_in(*packages: ModuleType) -> dict[str, type]:
+    """The classes that some packages hand on, for ``unpack_tree``."""
+    found = (value for package in packages for value in vars(package).values())
+    return {_class_name(kind): kind for kind in found if isinstance(kind, type)}
+
+
+def _class_name(kind: type) -> str:
+    return f"{kind.__module__.removeprefix('rayft.graph.cypher.')}.{kind.__name__}"

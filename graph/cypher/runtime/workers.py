@@ -1,0 +1,55 @@
+"""What a statement asks of those who run its parts. Threads and processes are the caller's.
+
+The statement's own thread puts parts into a queue, and takes them out again when they are done. A
+worker may always hand a part back undone, and then the statement's thread runs it. So no failure of
+a worker changes an answer, and errors arise only in that thread.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Protocol
+
+__all__ = ["Part", "PartQueue", "Workers"]
+
+
+class Part(Protocol):
+    """One part of a read. At most one of ``run`` and ``finish`` is called, in any thread."""
+
+    def run(self, worker: str) -> None:
+        """Run the part in this process. One ``worker`` runs one part at a time."""
+
+    def task(self) -> bytes:
+        """The part as another process takes it (``graph/remote_parts.py``)."""
+
+    def finish(self, worker: str, outcome: bytes) -> None:
+        """Take what another process has made of the task."""
+
+
+class PartQueue(Protocol):
+    """The workers of one run of a statement. One thread at a time calls it."""
+
+    @property
+    def size(self) -> int:
+        """How many parts can run at a time. It may fall to 0, and rise again."""
+
+    def put(self, part: Part) -> None: ...
+
+    def take(self, timeout_seconds: float) -> Sequence[Any]:
+        """The parts that have come back since the last call. It waits for the first of them."""
+
+    def close(self) -> None:
+        """Stop the parts that have not come back, without waiting for them."""
+
+
+class Workers(Protocol):
+    """The threads or processes that are there for the parts of all statements."""
+
+    def thread_seconds(self) -> float:
+        """The processor time of the calling thread."""
+
+    def open(self, owner: Any, *, is_asked: bool) -> PartQueue:
+        """A queue for a statement of ``QueryLimits.owner``.
+
+        ``is_asked``: the statement has ``runtime=parallel``.
+        """

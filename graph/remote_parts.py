@@ -1,0 +1,61 @@
+"""Runs a part of a read that another process has divided (``cypher/operators/gather.py``).
+
+The task holds the plan, since two processes may plan one statement differently. The caller has the
+same state of the graph as the sender, and gives the limits and restrictions of the same user.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from random import Random
+from typing import Any
+
+from msgspec import msgpack
+
+from rayft.graph.cypher import plan, syntax
+from rayft.graph.cypher.compiler import compile_plan
+from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.gather import Task
+from rayft.graph.cypher.operators.parts import PartRun
+from rayft.graph.cypher.rules.division import is_pure
+from rayft.graph.cypher.runtime.budget import QueryLimits
+from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.part_codec import classes_in, unpack_tree
+from rayft.graph.restricted.view import restricted
+from rayft.graph.storage.base.value_codec import decode_value
+from rayft.graph.storage.store import Root
+
+__all__ = ["run_task"]
+
+_PLANS_MAX = 16
+
+
+def run_task(
+    task: bytes,
+    root: Root,
+    parameters: Mapping[str, Any],
+    limits: QueryLimits,
+    thread_seconds: Callable[[], float],
+) -> bytes:
+    """The outcome of a task, for ``Part.finish``. ``parameters`` include the statement's literals.
+
+    Raises:
+        GraphError: the part has failed, or has rows that cannot be sent.
+        ValueError: the task is malformed, or its plan is of another version.
+    """
+    asked = msgpack.decode(task, type=Task)
+    now, begun = decode_value(asked.times)
+    graph = restricted(root, limits.restrictions, writes=False)
+    unused = Random(0)  # noqa: S311  # a pure plan draws nothing
+    context = Context(graph, parameters, now, unused, begun=begun)
+    run = PartRun(context, limits, is_profiled=asked.is_profiled)
+    return run.outcome(_operator(asked.plan), asked.ids, thread_seconds).encode()
+
+
+@lru_cache(maxsize=_PLANS_MAX)
+def _operator(packed: bytes) -> Operator:
+    found = unpack_tree(msgpack.decode(packed), classes_in(plan, syntax))
+    if not isinstance(found, plan.Plan) or not is_pure(found):
+        raise ValueError("a part must be a plan that only reads")
+    return compile_plan(found, {}, {})

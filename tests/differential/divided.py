@@ -1,0 +1,61 @@
+"""Workers for tests, which run the parts of a read in any order and in any place, or lose them."""
+
+from __future__ import annotations
+
+from random import Random
+
+from msgspec import structs
+
+from rayft.graph.engine import QueryLimits
+from rayft.graph.errors import GraphError
+from rayft.graph.remote_parts import run_task
+
+PARALLEL = "CYPHER runtime=parallel "
+
+
+class ShuffledWorkers:
+    """They are their own queue. Parts run when the statement waits for them.
+
+    Each part has one of ``fates``: ``here``, ``sent`` (by way of bytes) or ``lost``. Each look at
+    the processor time adds ``step`` seconds to it.
+    """
+
+    def __init__(self, root, parameters=None, fates=("here", "sent", "lost"), size=2, seed=0):
+        self.root, self.parameters, self.fates, self.size = root, parameters or {}, fates, size
+        self.limits = QueryLimits()
+        self.step = self.seconds = 0.0
+        self.waiting, self.done, self.opened = [], [], 0
+        self._random = Random(seed)
+
+    def within(self, limits):
+        """The limits with these workers."""
+        self.limits = limits
+        return structs.replace(limits, workers=self)
+
+    def thread_seconds(self):
+        self.seconds += self.step
+        return self.seconds
+
+    def open(self, owner, *, is_asked):
+        self.opened += 1
+        return self
+
+    def put(self, part):
+        self.waiting.append(part)
+
+    def take(self, timeout_seconds):
+        part = self.waiting.pop(self._random.randrange(len(self.waiting)))
+        fate = self._random.choice(self.fates)
+        if fate == "here":
+            part.run(f"thread {self._random.randrange(2)}")
+        elif fate == "sent":
+            task, seconds = part.task(), self.thread_seconds
+            try:
+                part.finish("far", run_task(task, self.root, self.parameters, self.limits, seconds))
+            except GraphError:
+                fate = "failed"
+        self.done.append(fate)
+        return [part]
+
+    def close(self):
+        self.waiting.clear()

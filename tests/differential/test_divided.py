@@ -1,0 +1,97 @@
+"""Random reads give the same answer in one piece and in parts, also for restricted users."""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+
+import pytest
+
+from rayft.graph.cypher.rules import division, partial_aggregates
+from rayft.graph.engine import QueryLimits, Transaction
+from rayft.graph.privileges import Restrictions, privileges
+from rayft.graph.storage.store import Root
+from tests.differential.compare import _INDEXES, _NOW, Difference, Way, _engine_of
+from tests.differential.counted import _changed, _Maker, _named, _random_graph
+from tests.differential.divided import PARALLEL, ShuffledWorkers
+from tests.differential.restricted import _random_grants
+
+pytestmark = pytest.mark.extended
+
+WAYS = (Way("listed"), Way("counted", counted=True), Way("indexes", indexes=True, chunk_rows=3))
+UNIQUE = tuple(f"CREATE CONSTRAINT FOR (n:{label}) REQUIRE n.u IS UNIQUE" for label in "AB")
+
+
+def _statement(random):
+    """A read whose answer does not depend on the order of its rows, unless it sorts them."""
+    maker, pick = _Maker(random), random.choice
+    if random.random() < 0.4:
+        return maker.statement()
+    body = maker.match(pick((1, 1, 2, 3)), pick((":A", ":B", "")))
+    body = pick((body, f"UNWIND [0, 2] AS x MATCH (n0:A) WHERE n0.k >= x {body}"))
+    body += f" {maker.clause()}" if random.random() < 0.3 else ""
+    a, b = pick(maker.nodes), pick(maker.nodes + maker.optional)
+    others = (f"size(collect({b}.k))", f"stDev({a}.k)", f"percentileDisc({b}.i, 0.5)")
+    others += (f"avg(DISTINCT {b}.k)", f"sum(duration({{days: {b}.k}}))", f"min([{a}.k, {b}.s])")
+    keys = [pick((f"{a}.u", f"{maker.nodes[0]}.u", f"{b}.k", a, f"[{b}]")) for _ in range(2)]
+    aggregates = [pick((maker.aggregate(), pick(others))) for _ in range(pick((0, 1, 2)))]
+    items = keys[: pick((0, 1, 2)) if aggregates else 2] + aggregates
+    text = f"{body} RETURN {pick(('', '', 'DISTINCT '))}{_named(items)}"
+    order = ", ".join(f"c{number} {pick(('ASC', 'DESC'))}" for number in range(len(items)))
+    is_exact = not any("stDev" in item for item in items)
+    tail = pick(("", f" ORDER BY {order} LIMIT 3", f" ORDER BY {order} SKIP 2 LIMIT 2"))
+    return text + tail * is_exact
+
+
+def _restrictions(random):
+    grants = _random_grants(random)
+    given = [privileges(a, labels=b, types=c, keys=d, denied=e) for a, b, c, d, e in grants]
+    return Restrictions(frozenset().union(*given))
+
+
+def _answer(engine, root, text, limits):
+    transaction = Transaction(
+        engine, root, None, now=_NOW, random=Random(0), read_only=True, limits=limits
+    )
+    result = transaction.run(engine.prepare(text))
+    rows = [repr([round(v, 9) if type(v) is float else v for v in row]) for row in result.rows()]
+    return rows if " LIMIT " in text else sorted(rows), result.plan
+
+
+def check_seed(seed):
+    random, kinds = Random(seed), Counter()
+    numbered = f"MATCH (n) WHERE n.i >= {random.choice((0, 0, 2))} SET n.u = n.i"
+    root = _changed(_changed(Root.empty(), (_random_graph(random), numbered)), UNIQUE)
+    roots = {False: root, True: _changed(root, _INDEXES)}
+    for text in [_statement(random) for _ in range(10)]:
+        way = random.choice(WAYS)
+        root, limits = roots[way.indexes], QueryLimits(chunk_rows=way.chunk_rows)
+        if random.random() < 0.3:
+            limits.restrictions = _restrictions(random)
+        with _engine_of(way, seed) as engine:
+            whole, _ = _answer(engine, root, text, limits)
+            asked = f"{PARALLEL}PROFILE {text}"
+            workers = ShuffledWorkers(root, engine.prepare(asked).literals, seed=seed)
+            found, plan = _answer(engine, root, asked, workers.within(limits))
+        if found != whole:
+            raise Difference(f"seed {seed}, {way.name}:\n  {text}\n  {whole}\n  {found}")
+        kinds[plan["args"]["runtime"]] += bool(whole)
+        kinds.update(workers.done)
+    return kinds
+
+
+def test_parts_give_the_answer_of_one_piece():
+    kinds = sum(map(check_seed, range(30)), Counter())
+    assert kinds["PARALLEL"] > 80 and min(kinds["here"], kinds["sent"], kinds["lost"]) > 100, kinds
+    assert not kinds["failed"], kinds
+
+
+@pytest.mark.parametrize("fault", ["counts are counted", "groups are taken to be complete"])
+def test_a_wrong_merge_is_noticed(fault, monkeypatch):
+    if fault == "counts are counted":
+        monkeypatch.setitem(partial_aggregates._STEPS, "count", ("count", "count"))
+    else:
+        monkeypatch.setattr(division, "_identities", lambda *_: {"any": None})
+    with pytest.raises(Difference):
+        for seed in range(30):
+            check_seed(seed)
