@@ -32,6 +32,7 @@ __all__ = [
     "OwnLog",
     "Repetitions",
     "configure_logs",
+    "current_own_log",
     "event_file",
     "log",
     "new_thread",
@@ -164,6 +165,10 @@ def use_own_log(own_log: OwnLog | None) -> OwnLog | None:
     """
     before, _current.own_log = _current.own_log, own_log
     return before
+
+
+def current_own_log() -> OwnLog | None:
+    return _current.own_log
 
 
 def new_thread(name: str, task: Callable[[], None]) -> threading.Thread:

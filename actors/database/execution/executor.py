@@ -502,6 +502,7 @@ class Executor:
             caller=self._caller,
             restrictions=self.restrictions(transaction),
             nested_properties=self.settings.allows_nested(transaction.database.record),
+            workers=self.runtime.workers,
         )
 
     def restrictions(self, transaction: OpenTransaction) -> Restrictions | None:

@@ -30,7 +30,13 @@ from rayft.actors.database.execution.runtime import Load, Task
 from rayft.bolt import status as codes
 from rayft.graph.errors import LimitError
 
-__all__ = ["SWITCH_INTERVAL_SECONDS", "QueryThreads", "checkpoint", "seconds_waited"]
+__all__ = [
+    "SWITCH_INTERVAL_SECONDS",
+    "QueryThreads",
+    "checkpoint",
+    "has_other_long_tasks",
+    "seconds_waited",
+]
 
 # A thread that wants the interpreter waits no longer than this for another one that computes
 # (Python's default is 5 ms): heartbeats must not wait for queries.
@@ -86,6 +92,12 @@ def checkpoint() -> None:
     thread = _current.thread
     if thread is not None and time.monotonic() >= thread.look_at:
         thread.pool._look(thread)
+
+
+def has_other_long_tasks() -> bool:
+    """Whether the pool of the calling query thread has a long task besides this thread's."""
+    thread = _current.thread
+    return thread is not None and thread.pool.load().long_running > thread.is_long
 
 
 def seconds_waited() -> float:

@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from rayft.actors.base.clock import server_clock
 from rayft.actors.platform.process_memory import ProcessMemory
+from rayft.graph.cypher.runtime.workers import Workers
 from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["Load", "Runtime", "Task"]
@@ -28,6 +29,7 @@ class Load(NamedTuple):
 class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a query thread
     query_load: Callable[[], Load] = Load
+    workers: Workers | None = None  # run the parts of long reads
     clock: Callable[[], float] = server_clock  # seconds that only grow
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries
