@@ -37,7 +37,7 @@ _WAYS = [
         Way("counted, invented statistics, indexes", invented=2, indexes=True),
         Way("generated", generated=True),
     )
-]
+] + [Way("planned as a small statement"), Way("small and generated", generated=True)]
 _WRITES = (
     "MATCH (a {i: 0}), (b {i: 1}) CREATE (a)-[:R {w: 1}]->(b), (b)-[:S {w: 2}]->(b)",
     # Neo4j 5.26 misses some if it deletes new relationships while it scans them.

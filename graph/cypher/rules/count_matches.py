@@ -14,6 +14,9 @@ in a pattern that is counted or must exist, as long as the steps between handle 
 are not random. Each longest run of those steps that is a pattern (``counted_patterns.py``) becomes
 one ``CountMatches``, if at most two of its nodes and none of its relationships are asked for, and
 many rows are expected. The other steps pass the weight on (eager aggregation; Yan, Larson 1995).
+
+The count of one relationship whose far end nobody looks at is a node's ``Degree``. That has no
+fixed cost, so it is used however few rows are expected.
 """
 
 from __future__ import annotations
@@ -26,8 +29,8 @@ from typing import Any, NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.effects import is_random_step, steps
 from rayft.graph.cypher.plan.terms import terms_of
+from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, bound_by, only_narrows, read_for
-from rayft.graph.cypher.rules.degrees import degrees
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.row_order import streams_in_order
 from rayft.graph.cypher.rules.walk import with_children
@@ -42,6 +45,7 @@ from rayft.graph.cypher.syntax import (
     Case,
     Expression,
     FunctionCall,
+    HasLabels,
     Literal,
     Variable,
 )
@@ -82,11 +86,14 @@ Names = frozenset[str]
 
 def count_matches(plan: p.Plan) -> p.Plan:
     """The plan with ``CountMatches`` where it may be, and is expected to pay."""
-    return _Rewriter().visit(plan, _Place(1.0, False)) if _work(plan) >= _FIXED_ROWS else plan
+    return _Rewriter().visit(plan, _Place(float(_work(plan) >= _FIXED_ROWS), False))
 
 
 class _Place(NamedTuple):
-    """Where a plan runs: for how many outer rows, and whether those must stay apart."""
+    """Where a plan runs: for how many outer rows, and whether those must stay apart.
+
+    The rows are 0 in a plan that is too small to pay for any fixed cost.
+    """
 
     rows: float
     is_inner: bool
@@ -107,7 +114,7 @@ class _Asked(NamedTuple):
     """What is asked of a chain of steps: the columns that each must give, and more of the last."""
 
     needs: Sequence[Names]
-    measured: Names
+    reader: p.Aggregation | None  # which may leave its aggregates to the count, as measures
     is_sorted: bool  # the rows below have an order, which groups are to follow
     is_given: bool  # they come from a list or a procedure, whose order groups of their nodes keep
 
@@ -116,9 +123,8 @@ class _Run(NamedTuple):
     """Steps that are a pattern: their node without its plans and weight, and each node's steps."""
 
     steps: Sequence[Any]
-    shape: p.CountMatches
+    shape: p.CountMatches | p.Degree
     parts: dict[str, tuple[Any, ...]]
-    has_measures: bool
 
 
 def _work(plan: p.Plan) -> float:
@@ -136,68 +142,98 @@ def _work(plan: p.Plan) -> float:
 class _Rewriter:
     def __init__(self) -> None:
         self._numbers = count(1)
+        # A plan that is left as it is gets a second visit. Its entry keeps its id in use.
+        self._visited: dict[tuple[int, _Place], tuple[p.Plan, p.Plan]] = {}
 
     def _fresh(self, word: str) -> str:
         return f"{p.HIDDEN}{word}{next(self._numbers)}"
 
     def visit(self, plan: Any, place: _Place) -> p.Plan:
-        if isinstance(plan, (p.Aggregation, p.Distinct)) and (new := self._aggregated(plan, place)):
-            return new
+        if isinstance(plan, (p.Aggregation, p.Distinct)):
+            key = id(plan), place
+            if key not in self._visited:
+                self._visited[key] = plan, self._aggregated(plan, place)
+            return self._visited[key][1]
         if isinstance(plan, (p.RollUp, p.SemiApply)):
-            return replace(self._asked(plan, place), input=self.visit(plan.input, place))
+            return self._asked(plan, self.visit(plan.input, place), place)
         inner = getattr(plan, "inner", None)
         return with_children(
             plan, lambda child: self.visit(child, place.inside(plan) if child is inner else place)
         )
 
-    def _aggregated(self, plan: p.Aggregation | p.Distinct, place: _Place) -> p.Plan | None:
+    def _aggregated(self, plan: p.Aggregation | p.Distinct, place: _Place) -> p.Plan:
+        new: p.Plan
+        if isinstance(plan, p.Aggregation):
+            plan = self._without_optional(plan)
         items = plan.aggregates if isinstance(plan, p.Aggregation) else ()
         counts = any(map(heeds_duplicates, items))
-        if is_random_step(plan) or not all(map(takes_weights, items)):
-            return None
-        if _needs_only_degrees(plan) or (not counts and _has_few_sources(plan)):
-            return None
-        if isinstance(plan, p.Distinct):
-            rows = self._weighted(plan.input, frozenset(plan.names), False, place)
-            return replace(plan, input=rows.plan)
-        plan = self._with_plain_counts(plan)
-        rows = self._weighted(plan.input, read_for(plan, ()), counts, place, measurable(plan))
-        return with_weights(plan, rows.plan, rows.weight, self._fresh)
+        may_count = not is_random_step(plan) and all(map(takes_weights, items))
+        if may_count and (counts or not _has_few_sources(plan)):
+            if isinstance(plan, p.Distinct):
+                rows = self._weighted(plan.input, frozenset(plan.names), False, place)
+                new = replace(plan, input=rows.plan)
+            else:
+                plain = self._with_plain_counts(plan)
+                rows = self._weighted(plain.input, read_for(plain, ()), counts, place, plain)
+                new = with_weights(plain, rows.plan, rows.weight, self._fresh)
+            if place.rows or _helps_few_rows(rows, new):
+                return new
+        return replace(plan, input=self.visit(plan.input, place))
+
+    def _without_optional(self, plan: p.Aggregation) -> p.Aggregation:
+        """Add up a count for each row, if the rows of an OPTIONAL MATCH are only counted."""
+        step, found = plan.input, self._fresh("found")
+        if not isinstance(step, p.Optional) or is_random_step(plan) or is_random_step(step):
+            return plan
+        names = {name for name in bound_by(step) if _marked(step.inner, name, "") is step.inner}
+        counting = [item for item in plan.aggregates if _counted_variable(item) in names]
+        others = tuple(item for item in plan.aggregates if item not in counting)
+        if not counting or any(map(heeds_duplicates, others)):
+            return plan
+        if not read_for(replace(plan, aggregates=others), ()).isdisjoint(bound_by(step)):
+            return plan
+        total = p.AggregateItem("", "sum", (Variable(found),), False)
+        items = [replace(total, name=i.name) if i in counting else i for i in plan.aggregates]
+        rows = p.RollUp(step.input, step.inner, step.row, found, "count", rows=step.input.rows)
+        return replace(plan, input=rows, aggregates=tuple(items))
 
     def _with_plain_counts(self, plan: p.Aggregation) -> p.Aggregation:
         """Count rows in place of a variable of a pattern, or those that an OPTIONAL MATCH found."""
         for number, item in enumerate(plan.aggregates):
-            counted = item.arguments[0] if item.arguments else None
-            if item.function == "count" and not item.distinct and isinstance(counted, Variable):
+            if (counted := _counted_variable(item)) is not None:
                 mark = self._fresh("found")
-                rows = _marked(plan.input, counted.name, mark)
+                rows = _marked(plan.input, counted, mark)
                 if rows is not None:
                     item = replace(item, arguments=() if rows is plan.input else (Variable(mark),))
                     items = (*plan.aggregates[:number], item, *plan.aggregates[number + 1 :])
                     plan = replace(plan, input=rows, aggregates=items)
         return plan
 
-    def _asked(self, step: p.RollUp | p.SemiApply, place: _Place) -> p.RollUp | p.SemiApply:
-        """The step with its inner plan rewritten."""
+    def _asked(self, step: p.RollUp | p.SemiApply, below: p.Plan, place: _Place) -> p.Plan:
+        """The step on top of ``below``, with its inner plan rewritten."""
         inside = place.inside(step)._replace(is_inner=True)
-        if isinstance(step, p.RollUp) and step.mode == "collect":
-            return replace(step, inner=self.visit(step.inner, inside))
-        if degrees(step) is not step:
-            return step
-        if isinstance(step, p.RollUp) and step.mode == "count":
-            rows = self._weighted(step.inner, frozenset(), True, inside)
-            return replace(step, inner=rows.plan, value=rows.weight)
-        inner = self._weighted(step.inner, frozenset(), False, inside).plan
-        if _stops_sooner(step.inner, inner):
-            inner = self.visit(step.inner, inside)
-        return replace(step, inner=inner)
+        mode = step.mode if isinstance(step, p.RollUp) else "exists"
+        if mode != "collect":
+            inner, weight = self._weighted(step.inner, frozenset(), mode == "count", inside)
+            if isinstance(inner, p.Degree) and isinstance(inner.input, p.Argument):
+                return _of_degree(step, replace(inner, input=below, rows=step.rows))
+            if isinstance(step, p.RollUp) and mode == "count":
+                return replace(step, input=below, inner=inner, value=weight)
+            if not _stops_sooner(step.inner, inner):
+                return replace(step, input=below, inner=inner)
+        return replace(step, input=below, inner=self.visit(step.inner, inside))
 
     def _weighted(
-        self, top: p.Plan, needed: Names, counts: bool, place: _Place, measured: Names = frozenset()
+        self,
+        top: p.Plan,
+        needed: Names,
+        counts: bool,
+        place: _Place,
+        reader: p.Aggregation | None = None,
     ) -> _Rows:
         """Rows for a reader of the columns ``needed``; ``counts``: it heeds duplicates.
 
-        If the rows come from a ``CountMatches``, that may lack the nodes among ``measured``.
+        If the rows come from a ``CountMatches``, that may lack what ``reader`` can measure.
         """
         chain: list[Any] = []
         needs: list[Names] = []  # of the rows that each step gives
@@ -214,10 +250,8 @@ class _Rewriter:
         is_given = any(isinstance(node, (p.Unwind, p.ProcedureCall)) for node in (*below, *chain))
         rows, at = _Rows(self.visit(top, place)), 0
         while at < len(chain):
-            asked = _Asked(
-                needs[at:], frozenset() if rows.weight else measured, is_sorted, is_given
-            )
-            run = None if is_indexed else _longest_run(chain[at:], asked, place)
+            asked = _Asked(needs[at:], None if rows.weight else reader, is_sorted, is_given)
+            run = _longest_run(chain[at:], asked, place._replace(rows=0.0) if is_indexed else place)
             if run is None:
                 rows = self._passed(rows, chain[at], counts, place)
             else:
@@ -228,13 +262,13 @@ class _Rewriter:
     def _passed(self, rows: _Rows, step: Any, counts: bool, place: _Place) -> _Rows:
         """One more step on top of ``rows``, with its other plans rewritten."""
         if isinstance(step, (p.RollUp, p.SemiApply)):
-            step = self._asked(step, place)
-        elif isinstance(step, (p.Cartesian, p.HashJoin)):
-            step = replace(step, right=self.visit(step.right, _Place(1.0, False)))
+            return rows._replace(plan=self._asked(step, rows.plan, place))
+        if isinstance(step, (p.Cartesian, p.HashJoin)):
+            step = replace(step, right=self.visit(step.right, _Place(min(place.rows, 1.0), False)))
         elif isinstance(step, p.Optional) and not step.nulls:
             found = Variable(self._fresh("found"))
             counting = p.RollUp(step.input, step.inner, step.row, found.name, "count")
-            plan = replace(self._asked(counting, place), input=rows.plan, rows=rows.plan.rows)
+            plan = self._asked(replace(counting, rows=rows.plan.rows), rows.plan, place)
             at_least_once = Case(None, ((Binary("=", found, Literal(0)), Literal(1)),), found)
             return self._times(rows, plan, at_least_once)
         elif isinstance(step, p.Optional):
@@ -250,18 +284,21 @@ class _Rewriter:
 
     def _times(self, rows: _Rows, plan: p.Plan, factor: Expression) -> _Rows:
         """A plan on top of ``rows``, whose weights are multiplied by ``factor``."""
+        if rows.weight is None and isinstance(factor, Variable):
+            return _Rows(plan, factor.name)
         weight = rows.weight or self._fresh("matches")
         value = factor if rows.weight is None else Binary("*", Variable(weight), factor)
         return _Rows(p.Extend(plan, ((weight, value),), rows=plan.rows), weight)
 
     def _counted(self, rows: _Rows, run: _Run, counts: bool, place: _Place) -> _Rows:
         shape = run.shape
-        if _is_degree(shape) and not run.parts and not run.has_measures:
-            link, name, size = shape.pattern.links[0], self._fresh("degree"), rows.plan.rows
-            plan = p.Degree(rows.plan, link.source, name, link.types, link.direction, rows=size)
-            return self._times(rows, plan, Variable(name)) if counts else _Rows(plan)
+        if isinstance(shape, p.Degree):
+            below = rows.plan if isinstance(run.steps[0], p.Expand) else shape.input
+            degree = replace(shape, input=below, name=self._fresh("degree"))
+            return self._times(rows, degree, Variable(degree.name)) if counts else _Rows(degree)
         weight = rows.weight or (self._fresh("matches") if counts else None)
         inner = _stacked([s for s in run.steps if not isinstance(s, p.Project)], rows.weight)
+        inner = self.visit(inner, _Place(0.0, True))
         if weight != rows.weight:
             inner = p.Extend(inner, ((weight or "", Literal(1)),), rows=inner.rows)
         tested, parts = [], []
@@ -301,22 +338,25 @@ def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place
         return None
     if len(pattern.links) == 1 and pattern.links[0].tests:  # each is looked at in either way
         return None
+    if (degree := _as_degree(gathered, run[0], needed)) is not None:
+        return _Run(run, degree, {})
     listed = [step for step in run if not only_narrows(step) and not isinstance(step, p.Filter)]
     work = sum([step.rows + step.input.rows * _inner_work(step) for step in listed])
-    may_pay = work * place.rows >= _FIXED_ROWS * len(pattern.links)
+    may_pay = place.rows > 0 and work * place.rows >= _FIXED_ROWS * len(pattern.links)
     terms = terms_of(pattern, loops=False) if may_pay else None
     fixed = _FIXED_ROWS * (len(pattern.links) + len(terms or ()))
     if terms is None or work * place.rows < fixed:
         return None
+    measurables = frozenset() if asked.reader is None else measurable(asked.reader)
     kept, anchored = tuple(sorted(needed - gathered.columns)), gathered.anchor is not None
     is_apart = bool(kept) or asked.is_sorted or (place.is_inner and anchored)
-    is_apart = is_apart or (asked.is_given and gathered.anchor in needed - asked.measured)
+    is_apart = is_apart or (asked.is_given and gathered.anchor in needed - measurables)
     if not anchored and (is_apart or not isinstance(run[0], p.RelationshipScan)):
         return None
     first = {*pattern.nodes[: int(is_apart)]}
     axes = first | (needed & {*pattern.nodes})
     is_tree = len(pattern.links) + 1 == len(pattern.nodes) and len(terms) == 1
-    measured = (axes - first) & asked.measured
+    measured = (axes - first) & measurables
     if not is_tree or len(run) < len(asked.needs) or len(axes - measured) != 1:
         measured = set()
     axes -= measured
@@ -329,15 +369,62 @@ def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place
         given, given, pattern, anchored, outputs, kept, is_apart, rows_min, rows=rows
     )
     parts = {node: tuple(own) for node, own in gathered.parts.items()}
-    return _Run(run, shape, parts, bool(measured))
+    return _Run(run, shape, parts)
 
 
-def _is_degree(shape: p.CountMatches) -> bool:
-    """Whether a pattern only asks how many relationships its first node has."""
-    link, *others = shape.pattern.links
-    if others or link.tests or shape.pattern.labels or shape.pattern.unequal:
-        return False
-    return shape.anchored and link.target not in (link.source, *shape.outputs)
+def _as_degree(gathered: Gathered, first: Any, needed: Names) -> p.Degree | None:
+    """The step that counts a pattern of one link, if one of its ends can be any node.
+
+    In place of a scan of relationships, it scans the nodes at the other end if those are fewer.
+    """
+    link, *others = gathered.links
+    looked_at = needed | {*gathered.parts, *(node for node, _ in gathered.labels)}
+    source, target, direction = link.source, link.target, link.direction
+    if target in looked_at and gathered.anchor is None:
+        source, target, direction = target, source, flipped(direction)
+    if others or gathered.unequal or link.role != "each" or target in {*looked_at, source}:
+        return None
+    nodes: p.Plan = first.input
+    labels, tests = [label for _, label in gathered.labels], gathered.parts.get(source, [])
+    if isinstance(first, p.RelationshipScan):
+        if not 0 < first.nodes <= first.rows or any(type(test) is not p.Filter for test in tests):
+            return None
+        if labels:
+            nodes = p.NodeLabelScan(nodes, source, labels.pop(0), rows=first.nodes)
+        else:
+            nodes = p.AllNodesScan(nodes, source, rows=first.nodes)
+        predicates = [HasLabels(Variable(source), (label,)) for label in labels]
+        for predicate in (*predicates, *(test.predicate for test in tests)):
+            nodes = p.Filter(nodes, predicate, rows=nodes.rows)
+    elif labels or tests or gathered.anchor != source:
+        return None
+    return p.Degree(nodes, source, "", link.types, direction, rows=nodes.rows)
+
+
+def _of_degree(step: p.RollUp | p.SemiApply, degree: p.Degree) -> p.Plan:
+    """What a step does whose inner plan is one degree, without an inner plan."""
+    if isinstance(step, p.SemiApply) and not step.negated:
+        return degree
+    count, degree = Variable(degree.name), replace(degree, every=True)
+    if isinstance(step, p.SemiApply):
+        return p.Filter(degree, Binary("=", count, Literal(0)), rows=step.rows)
+    if step.mode == "count":
+        return replace(degree, name=step.name)
+    return p.Extend(degree, ((step.name, Binary(">", count, Literal(0))),), rows=step.rows)
+
+
+def _helps_few_rows(rows: _Rows, reader: p.Plan) -> bool:
+    """Whether a small plan has gained a degree. A generated function cannot weigh a sum."""
+    items = reader.aggregates if isinstance(reader, p.Aggregation) else ()
+    has_degree = rows.weight is not None or isinstance(rows.plan, p.Degree)
+    return has_degree and all(len(item.arguments) < 2 for item in items)
+
+
+def _counted_variable(item: p.AggregateItem) -> str | None:
+    """The variable ``x`` of ``count(x)``."""
+    if item.function != "count" or item.distinct or not item.arguments:
+        return None
+    return item.arguments[0].name if isinstance(item.arguments[0], Variable) else None
 
 
 def _stops_sooner(listing: p.Plan, counting: p.Plan) -> bool:
@@ -364,12 +451,6 @@ def _has_cycle(step: p.Plan) -> bool:
 
 def _inner_work(step: Any) -> float:
     return _work(step.inner) if hasattr(step, "inner") else 0.0
-
-
-def _needs_only_degrees(plan: p.Plan) -> bool:
-    """Whether ``degrees.py`` leaves no relationship to be walked."""
-    walking = (p.Expand, p.RelationshipScan)
-    return not any(isinstance(node, walking) for node in steps(degrees(plan)))
 
 
 def _has_few_sources(plan: p.Plan) -> bool:

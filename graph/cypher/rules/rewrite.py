@@ -11,7 +11,6 @@ from rayft.graph.cypher.rules.columns import prune_columns
 from rayft.graph.cypher.rules.consecutive_creates import consecutive_creates
 from rayft.graph.cypher.rules.count_matches import count_matches
 from rayft.graph.cypher.rules.count_store import count_store
-from rayft.graph.cypher.rules.degrees import degrees
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.index_order import index_order
 from rayft.graph.cypher.rules.late_paths import late_paths
@@ -61,7 +60,6 @@ RULES: dict[str, _Rule] = {
     "reach": lambda plan, _: reach(plan),
     "count_matches": lambda plan, _: count_matches(plan),
     "ends": lambda plan, _: ends(plan),
-    "degrees": _at_each_node(degrees),
 }
 
 

@@ -74,6 +74,8 @@ def _explained(graph: Graph, text: str) -> list[str]:
         ("MATCH (n:User) WHERE NOT (n)-->() RETURN n", ["Degree", "Filter"]),
         ("MATCH (n:User) RETURN n.id, COUNT { (n)-[:IN]-() }", ["Degree"]),
         ("MATCH (n:User)-[r]->() RETURN n.id, count(r), min(n.id)", ["Degree", "EagerAggregation"]),
+        ("MATCH (n:User {id: 1}) OPTIONAL MATCH (n)-->(m) RETURN n, count(m)", ["Degree"]),
+        ("MATCH (n:User {id: 1}) RETURN COUNT { (n)-[:IN]->()<-[:X]-() }", ["Degree"]),
         (
             "MATCH (n:User)-[r]->() RETURN n.id, count(r.x)",
             ["RelationshipScan", "EagerAggregation"],

@@ -101,16 +101,14 @@ STATEMENTS = {
         f"{CHAIN} WITH t, @ AS u RETURN count(DISTINCT u), count(*)",
         f"{CHAIN} WITH @ AS u, count(*) AS c RETURN c",
         f"{CHAIN} WHERE counter('c', 0) < 3 + 0 * id(t) RETURN count(*)",
+        "MATCH (:S)-->() WITH @ AS u, count(*) AS c RETURN c",
+        "MATCH (:S)-->() RETURN count(*), count(DISTINCT ticket())",
+        "MATCH (a)-->() WHERE counter('c', 0) < 3 + 0 * id(a) RETURN count(*)",
     ],
     "ends": [
         f"{CHAIN} WITH t, @ AS u RETURN count(DISTINCT u)",
         f"{CHAIN} WITH t, @ AS u, max(t.i) AS c RETURN count(*)",
         "MATCH (:M)-[*]->(t) WITH t, @ AS u RETURN count(DISTINCT u)",
-    ],
-    "degrees": [
-        "MATCH (:S)-->() WITH @ AS u, count(*) AS c RETURN c",
-        "MATCH (:S)-->() RETURN count(*), count(DISTINCT ticket())",
-        "MATCH (a)-->() WHERE counter('c', 0) < 3 + 0 * id(a) RETURN count(*)",
     ],
 }
 
