@@ -105,6 +105,10 @@ class Binder:
             self._bindings[key], self._queries[shape] = bound, query
         return bound
 
+    def holds(self, bound: Bound, record: DatabaseRecord) -> bool:
+        """Whether nothing has changed since a statement was bound."""
+        return bound.version == self.guard.version and bound.record is record
+
     def limits(self, user: Request, record: DatabaseRecord) -> QueryLimits:
         """What the statements of a request's user may use in a database, apart from time."""
         return QueryLimits(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import threading
+from _thread import RLock
 from collections.abc import Callable
 from math import inf
 from typing import Any, TypeVar
@@ -77,7 +78,8 @@ class OpenTransaction(Struct, eq=False):
     statements: int = 0  # how many were answered
     has_outside_effects: bool = False  # it has read a file, or called a user's function
     commit_refreshes: int = 0  # how often its COMMIT has met a conflict
-    # The rights used so far, which COMMIT checks again.
+    bound: Bound | None = None  # of its first statement
+    # The rights used so far, which COMMIT checks again if ``bound`` is outdated.
     rights: set[Demand] = field(default_factory=set)
     cursors: set[int] = field(default_factory=set)
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
@@ -86,7 +88,7 @@ class OpenTransaction(Struct, eq=False):
     began: Moment | None = None  # its time of day, once it has started on a view
     # Is called when it is aborted or closed, while a reader has a part in it (``readers/``).
     on_end: Callable[[OpenTransaction], None] | None = None
-    mutex: threading.RLock = field(default_factory=threading.RLock)  # held while a statement runs
+    mutex: RLock = field(default_factory=RLock)  # held while a statement runs
 
     @property
     def name(self) -> str:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
-from typing import Any
+from typing import Any, NoReturn
 
 from msgspec.structs import replace
 
@@ -36,10 +36,10 @@ from rayft.actors.database.execution.failures import (
     for_client,
     past_is_read_only,
     rows_lost,
+    transaction_gone,
 )
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.isolation.refreshing import Next, Refresher
-from rayft.actors.database.execution.isolation.sent_rows import SentRows
 from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.execution.open_transactions import OpenTransactions
 from rayft.actors.database.execution.projections import caller_of, check_catalog_access
@@ -67,7 +67,6 @@ from rayft.actors.database.rpc.requests import (
 )
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
-from rayft.graph.cypher.syntax import Mode
 from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
@@ -174,7 +173,7 @@ class Executor:
             version,
         )
         if moved and (transaction := context.transaction) is not None:
-            transaction.database = database
+            transaction.database, transaction.bound = database, None
             transaction.rights.clear()
             if context.prepared is not None:
                 self.prepare(context)
@@ -197,17 +196,18 @@ class Executor:
 
         Raises ``GraphError`` or ``BoltError``.
         """
-        assert context.statement is not None, "only requests with a statement are prepared"
-        record, transaction = context.database.record, context.transaction
-        prepared = self.binder.engine(record).prepare(context.statement.query)
+        statement, transaction = context.statement, context.transaction
+        assert statement is not None and transaction is not None, "the dispatcher has opened it"
+        record = context.database.record
+        prepared = self.binder.engine(record).prepare(statement.query)
         bound = self.binder.bind(context.request, record, prepared)
-        if transaction is not None:
-            transaction.rights |= bound.rights
+        transaction.rights |= bound.rights
+        transaction.bound = transaction.bound or bound
         if bound.writes:
-            if transaction is not None and transaction.position:
-                raise past_is_read_only(context.database.name)
-            check_catalog_access(prepared, context)
-        if context.request.size > limits.SHORT_REQUEST_BYTES_MAX:
+            _check_write(transaction, prepared)
+        if prepared.shape.pieces and not transaction.autocommit:
+            _check_one_transaction(prepared)
+        if len(statement.parameters) > limits.SHORT_REQUEST_BYTES_MAX:
             context.parameters = self.memory.decode(context, self.parameters)
         else:
             context.parameters = self.parameters(context)
@@ -230,7 +230,7 @@ class Executor:
             self.reply(context, context.reply(Status.NOT_LEADER, view.term))
             return
         transaction.view = view
-        self.run(context)
+        self.scheduler.short(self._run_short, context)
 
     def run(self, context: RequestContext) -> None:
         """Run a request's statement in its open transaction, and answer."""
@@ -279,37 +279,47 @@ class Executor:
         started = self.runtime.clock()
         try:
             with transaction.mutex:
-                work = transaction.work
-                is_first = not transaction.statements and context.unanswered is None
-                if is_first and (work is None or transaction.may_write):
-                    work = self._start(transaction)
                 transaction.run()
-                assert work is not None and transaction.view is not None, "it is not closed"
                 if context.statement is None:
-                    return context.reply(Status.DONE, transaction.view.index)
+                    return context.reply(Status.DONE, self._start(transaction).index)
+                prepared = context.prepared or self.prepare(context)
                 if transaction.may_write:
-                    return self._run_recorded(context, transaction, short)
-                result = self._execute(context, transaction, work, short)
-                if result is None:
-                    return context.reply(Status.DECLINED)
-                transaction.statements += 1
-                return self.answer(context, result, transaction.view.index)
+                    return self._run_recorded(context, transaction, prepared, short)
+                return self._run_read(context, transaction, prepared, short)
         except Exception as error:
             return _failed(context, error)
         finally:
             context.run_seconds += self.runtime.clock() - started
 
+    def _run_read(
+        self, context: RequestContext, transaction: OpenTransaction, prepared: Prepared, short: bool
+    ) -> Reply:
+        view = self._start(transaction) if transaction.work is None else transaction.view
+        work, request = transaction.work, context.request
+        if work is None or view is None:
+            _closed(transaction)
+        if short and type(request) is not ReadPart:
+            result = work.run_small(prepared, context.parameters)
+        else:
+            result = None if short else work.run(prepared, context.parameters, _part(request))
+        if result is None:
+            return context.reply(Status.DECLINED)
+        return self.answer(context, result, view.index)
+
     def _run_recorded(
-        self, context: RequestContext, transaction: OpenTransaction, short: bool
+        self, context: RequestContext, transaction: OpenTransaction, prepared: Prepared, short: bool
     ) -> Reply | None:
         """Run a statement of a transaction that may write, or go on with it after a wait."""
+        assert context.statement is not None and context.bound is not None, "it is prepared"
+        if not transaction.statements and context.unanswered is None:
+            self._start(transaction)
         while True:
-            recording = _recording_of(transaction)
+            recording = transaction.recording or _closed(transaction)
             if context.unanswered is None:
-                result = self._execute(context, transaction, recording.work, short)
+                result = recording.run(context.statement, prepared, context.parameters, short)
                 if result is None:
                     return context.reply(Status.DECLINED)
-                if result.query_type == "r":
+                if not context.bound.writes:
                     break
                 keys = recording.written.add_statement(recording.work.write_set)
                 # After a move, the earlier statements may have written other entities.
@@ -322,9 +332,8 @@ class Executor:
             if step is not Next.RUN_AGAIN:
                 return None if step is Next.WAIT else context.reply(Status.DECLINED)
         assert result is not None and transaction.view is not None, "a statement has run"
-        sent = recording.keep(context.request.id)
         transaction.statements += 1
-        return self.answer(context, result, transaction.view.index, sent)
+        return self.answer(context, result, transaction.view.index, recording)
 
     def refresh(self, context: RequestContext, then: Callable[[RequestContext], None]) -> None:
         """Move a transaction whose COMMIT has met a conflict to the newest state; call ``then``.
@@ -343,7 +352,8 @@ class Executor:
         try:
             with transaction.mutex:
                 while step is Next.RUN_AGAIN:
-                    recording = _recording_of(transaction)
+                    transaction.run()
+                    recording = transaction.recording or _closed(transaction)
                     context.unanswered = context.unanswered or Unanswered(
                         None, *recording.written.joined(), must_move=not context.moves
                     )
@@ -354,7 +364,7 @@ class Executor:
             then(context)
         return None
 
-    def _start(self, transaction: OpenTransaction) -> Transaction:
+    def _start(self, transaction: OpenTransaction) -> View:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""
         database, view, runtime = transaction.database, transaction.view, self.runtime
         assert view is not None, "the transaction has begun"
@@ -363,7 +373,7 @@ class Executor:
             explicit, began = not transaction.autocommit, transaction.began or runtime.now()
             work = self.reader(database, view.root, query_limits, explicit=explicit, now=began)
             transaction.work, transaction.began = work, began
-            return work
+            return view
         newest = database.leader_view
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
@@ -378,7 +388,7 @@ class Executor:
             serializable,
         )
         transaction.work, transaction.began = recording.work, recording.began
-        return recording.work
+        return view
 
     def reader(
         self,
@@ -401,29 +411,6 @@ class Executor:
             limits=query_limits,
             clock=runtime.now if explicit else None,
         )
-
-    def _execute(
-        self, context: RequestContext, transaction: OpenTransaction, work: Transaction, short: bool
-    ) -> Result | None:
-        prepared, request = context.prepared or self.prepare(context), context.request
-        if not transaction.autocommit and prepared.in_transactions and not prepared.shape.unfold:
-            raise GraphError(
-                "A query with 'CALL { ... } IN TRANSACTIONS' can only be executed in an implicit "
-                "transaction, but tried to execute in an explicit transaction.",
-                code="Neo.DatabaseError.Transaction.TransactionStartFailed",
-            )
-        if (
-            transaction.may_write
-            and prepared.query_type != "r"
-            and prepared.mode is not Mode.EXPLAIN
-            and not prepared.only_catalog
-        ):
-            transaction.database.check_writable()
-        if (recording := transaction.recording) is not None and context.statement is not None:
-            return recording.run(context.statement, prepared, context.parameters, short)
-        if type(request) is ReadPart:
-            return None if short else work.run(prepared, context.parameters, _part(request))
-        return (work.run_small if short else work.run)(prepared, context.parameters)
 
     def _by_row(self, context: RequestContext) -> Result:
         transaction, prepared = context.transaction, context.prepared
@@ -490,18 +477,17 @@ class Executor:
         before_rows: Callable[[int], None] | None = None,
     ) -> QueryLimits:
         """The limits of time and memory for the statements of a transaction."""
-        return QueryLimits(
-            clock=self.runtime.clock,
+        bound, record = transaction.bound, transaction.database.record
+        holds = bound and self.binder.holds(bound, record)
+        return replace(
+            bound.limits if bound and holds else self.binder.limits(transaction.request, record),
             deadline_s=transaction.deadline,
             cancelled=cancelled or transaction.should_stop,
-            memory_bytes_max=self.settings.bytes_max,
             authorize=partial(self._authorize, transaction),
             memory=self.memory,
             owner=transaction,
             before_rows=before_rows,
             caller=self._caller,
-            restrictions=self.restrictions(transaction),
-            nested_properties=self.settings.allows_nested(transaction.database.record),
             workers=self.runtime.workers,
         )
 
@@ -539,7 +525,7 @@ class Executor:
         context: RequestContext,
         result: Result,
         index: int,
-        sent: SentRows | None = None,
+        recording: Recording | None = None,
         bytes_max: int = limits.FIRST_REPLY_BYTES_MAX,
     ) -> Reply:
         """Make the first reply of a result as of ``index``, and keep a cursor if rows are left."""
@@ -550,9 +536,8 @@ class Executor:
         reply = whole_reply(
             context.request.id, statement, result, name, index, seconds, autocommit=autocommit
         )
+        sent = None if recording is None else recording.keep(context.request.id, reply)
         if reply is not None:
-            if sent is not None:
-                sent.add_whole(reply.rows, reply.body)
             return reply
         is_read = autocommit and context.bound is not None and not context.bound.writes
         by_row = partial(self._by_row, context) if is_read and transaction.view else None
@@ -632,11 +617,29 @@ class Executor:
             self._send(gateway, batch)
 
 
-def _recording_of(transaction: OpenTransaction) -> Recording:
-    recording = transaction.recording
-    transaction.check_not_aborted()
-    assert recording is not None, "a transaction is aborted before it is closed"
-    return recording
+def _check_write(transaction: OpenTransaction, prepared: Prepared) -> None:
+    """Raise ``GraphError`` if a transaction may not run a statement that writes."""
+    begin = transaction.request
+    if transaction.position:
+        raise past_is_read_only(transaction.database.name)
+    if type(begin) is Begin and (begin.read_only or begin.catalog_only):
+        check_catalog_access(prepared, begin)
+    if transaction.may_write and not prepared.only_catalog:
+        transaction.database.check_writable()
+
+
+def _check_one_transaction(prepared: Prepared) -> None:
+    if prepared.in_transactions and not prepared.shape.unfold:
+        raise GraphError(
+            "A query with 'CALL { ... } IN TRANSACTIONS' can only be executed in an implicit "
+            "transaction, but tried to execute in an explicit transaction.",
+            code="Neo.DatabaseError.Transaction.TransactionStartFailed",
+        )
+
+
+def _closed(transaction: OpenTransaction) -> NoReturn:
+    """Raise the error of a transaction that another thread has closed just now."""
+    raise (transaction.aborted or transaction_gone)()
 
 
 def _ends(transaction: OpenTransaction, context: RequestContext, reply: Reply) -> bool:

@@ -14,7 +14,6 @@ from rayft.actors.database.execution.rights import Guard
 from rayft.actors.database.past.states import Window, listed_states
 from rayft.actors.database.rpc.requests import Begin
 from rayft.graph.cypher.runtime.budget import Caller
-from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.gds_names import CHANGES_CATALOG
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import CypherError, GraphError
@@ -64,12 +63,9 @@ def changes_only_catalog(context: RequestContext) -> bool:
     return bool(work.write_set.projections)
 
 
-def check_catalog_access(prepared: Prepared, context: RequestContext) -> None:
-    """Raise ``GraphError`` if a statement must go to the leader, or writes more than it may."""
-    begin = None if context.transaction is None else context.transaction.request
-    if type(begin) is not Begin or prepared.mode is Mode.EXPLAIN:
-        return
+def check_catalog_access(prepared: Prepared, begin: Begin) -> None:
+    """Raise ``GraphError`` if a write must go to the leader, or writes more than it may."""
     if begin.read_only and prepared.only_catalog:
         raise CypherError(_READ_MODE, detail=CHANGES_CATALOG, code=ACCESS_MODE)
-    if begin.catalog_only and prepared.kind in ("write", "schema") and not prepared.only_catalog:
+    if begin.catalog_only and not prepared.only_catalog:
         raise GraphError(_READ_MODE, code=ACCESS_MODE)

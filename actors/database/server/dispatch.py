@@ -53,7 +53,6 @@ from rayft.actors.raft.messages import PeerBusy
 from rayft.bolt import status as codes
 from rayft.bolt.packer import Packer
 from rayft.graph.branches.sharing import own_bytes
-from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.index.entries import Index
@@ -158,12 +157,11 @@ class Dispatcher:
 
     def _begin(self, context: RequestContext) -> None:
         self._transactions.open(context)
-        if context.bound_in == UNBOUND:
-            self._read(context, self._begin_late)
-        elif (then := self._way_of(context)) is not None:
-            self._read(context, then)
-        else:
+        then = self._begin_late if context.bound_in == UNBOUND else self._way_of(context)
+        if then is None:
             self._write(context)
+        else:
+            self._read(context, then)
 
     def _begin_late(self, context: RequestContext, view: View) -> None:
         """Go on with a transaction whose database was found only in ``view``, in any thread."""
@@ -179,7 +177,7 @@ class Dispatcher:
 
     def _way_of(self, context: RequestContext) -> Callable[[RequestContext, View], Any] | None:
         """How a transaction goes on once it has a view; None if it goes to the writer instead."""
-        request = context.request_as(requests.Begin)
+        request: Any = context.request
         if not (request.autocommit and self._prepare_writes(context)):
             return self._begin_in_past if context.position else self._executor.begin
         if request.read_only:
@@ -215,15 +213,14 @@ class Dispatcher:
 
     def _prepare_writes(self, context: RequestContext) -> bool:
         """Prepare a request's statement, and return whether it writes."""
-        prepared = self._executor.prepare(context)
-        return prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
+        self._executor.prepare(context)
+        return context.bound is not None and context.bound.writes
 
     def _resume(self, context: RequestContext, identity: int) -> OpenTransaction:
         """Look up the open transaction that a request continues, or raise ``GraphError``."""
         transaction = context.transaction
         if transaction is None or transaction.view is None:
             raise self._transactions.why_gone(context.gateway, identity)
-        transaction.run()
         self._executor.guard.check_same_user(context.request, transaction.request)
         transaction.running, context.database = context.request, transaction.database
         return transaction
@@ -237,8 +234,10 @@ class Dispatcher:
         transaction = self._resume(context, commit.transaction)
         if commit.metadata and isinstance(transaction.request, requests.Begin):
             transaction.request.metadata = commit.metadata
-        needed = tuple(transaction.rights)
-        self._executor.guard.check_rights(context.request, transaction.database.record, needed)
+        transaction.run()
+        bound, record = transaction.bound, transaction.database.record
+        if bound is not None and not self._executor.binder.holds(bound, record):
+            self._executor.guard.check_rights(commit, record, tuple(transaction.rights))
         if transaction.view is not None and not transaction.needs_log():
             return context.reply(Status.DONE, transaction.view.index)
         self._write(context)

@@ -24,6 +24,7 @@ from collections import deque
 from collections.abc import Sequence
 from itertools import count
 from math import inf
+from typing import Any
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
@@ -31,7 +32,7 @@ from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import ANY_STALENESS, Backup, StateRequest
+from rayft.actors.database.rpc.requests import ANY_STALENESS, Backup
 from rayft.actors.database.state_machine.events import ReadRequest
 from rayft.actors.database.state_machine.freshness import Freshness
 from rayft.actors.database.state_machine.host import Host
@@ -87,7 +88,7 @@ class Reading:
 
     def _is_local(self, context: RequestContext) -> bool:
         """Whether a request can be served from this server's graph without asking a majority."""
-        request = context.request_as(StateRequest)
+        request: Any = context.request
         if not request.read_only or request.linearizable:
             return type(request) is Backup
         return _staleness_ms_max(context) != 0 or not self._replica.leading_term
@@ -322,12 +323,12 @@ def _hand_out(context: RequestContext, view: View) -> None:
 
 def _bookmark(context: RequestContext) -> int:
     """The log index that a request's view must include; 0 if the leader serves it anyway."""
-    request = context.request_as(StateRequest)
+    request: Any = context.request
     return request.bookmark if request.read_only or type(request) is Backup else 0
 
 
 def _staleness_ms_max(context: RequestContext) -> int:
-    request = context.request_as(StateRequest)
+    request: Any = context.request
     # A backup says of which log index it is, and is wanted most when a majority is lost.
     is_any = type(request) is Backup and context.position is None
     return ANY_STALENESS if is_any else request.staleness_ms_max

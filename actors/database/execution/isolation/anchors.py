@@ -1,4 +1,4 @@
-"""Finds the statements of a transaction that other transactions cannot have affected.
+"""Finds the last statement of a transaction that other transactions can have affected.
 
 A statement is *anchored* if each of its patterns has a node that is given by a constant, as in
 ``(n {id: $id})``, or that an earlier pattern has found. It sees only what lies within its number of
@@ -13,9 +13,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import lru_cache
 from itertools import count
-from typing import Any
+from typing import Any, NamedTuple
 
 import numpy as np
 
@@ -31,12 +30,14 @@ from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys, nodes_among
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["Anchors", "Changes"]
+__all__ = ["Changes", "Reach"]
 
-# A statement with more values, or more changed rows, is simply run again.
+# A statement with more values is simply run again.
 _VALUES_MAX = 1_000
 # So many nodes may be changed, or be near the changed ones.
 _NEAR_MAX = 20_000
+# To take over so many changed nodes costs as much as to run one statement again.
+_NODES_PER_STATEMENT = 64
 # Stands for a node's id among property keys.
 _ID = None
 _CLAUSES = (s.Match, s.Merge, s.Create, s.With, s.Unwind, s.Set, s.Remove, s.Delete, s.Return)
@@ -47,16 +48,6 @@ _Constants = dict[str, list[Any]]  # all values that each variable may have
 
 class _Unknown(Exception):
     """The question cannot be answered, or not cheaply."""
-
-
-@dataclass(slots=True)
-class Anchors:
-    """What a statement can see, and the existing nodes that it has changed or connected."""
-
-    values: dict[str | None, set[Any]] = field(default_factory=dict)  # by property key
-    hops: int = 0
-    types: _Types = ()  # of those hops; None for all
-    touched: set[int] = field(default_factory=set)
 
 
 def _reads_of(prepared: Prepared) -> ReadSet | None:
@@ -76,16 +67,12 @@ def _paths(clause: s.Clause) -> Sequence[s.PathPattern]:
     return (clause.pattern,) if isinstance(clause, s.Merge) else getattr(clause, "patterns", ())
 
 
-def _touched_by(steps: list[Step]) -> set[int]:
-    """The existing nodes that steps change or connect."""
-    return nodes_among(as_array(conflict_keys(WriteSet(steps))).tolist())
-
-
 class _Finder:
     """Walks through a statement's clauses. Raises ``_Unknown`` at one that is not anchored."""
 
     def __init__(self, parameters: Mapping[str, Any]) -> None:
-        self.found = Anchors()
+        self.hops = 0
+        self.values: list[tuple[str | None, set[Any]]] = []  # each with its property key
         self._parameters = parameters
         self._bound: set[str | None] = set()
         self._constants: _Constants = {}
@@ -118,13 +105,13 @@ class _Finder:
         for step in path.relationships:
             if not isinstance(step, s.RelationshipPattern) or step.hops is not None:
                 raise _Unknown
-        self.found.hops += len(path.relationships)
+        self.hops += len(path.relationships)
         if any(node.variable in self._bound for node in path.nodes):
             return
         for node in path.nodes:
             for key, values in self._equalities(node, where):
                 if values is not None and all(_is_plain(value) for value in values):
-                    self.found.values.setdefault(key, set()).update(_comparable(values))
+                    self.values.append((key, _comparable(values)))
                     return
         raise _Unknown
 
@@ -202,24 +189,64 @@ def _comparable(values: Iterable[Any]) -> set[Any]:
     }
 
 
-class Changes:
-    """What has changed between two states of a graph. Ask for each statement, in their order."""
+@dataclass(slots=True)
+class _Group:
+    """The anchored statements with the same hops, by their numbers."""
 
-    def __init__(self, old: Root, new: Root, nodes: IntArray) -> None:
-        self._roots = old, new
-        self._nodes = nodes
+    last: int = 0
+    # For each property key and value, the last statement that has it as an anchor.
+    anchors: dict[str | None, dict[Any, int]] = field(default_factory=dict)
+
+
+class Reach:
+    """What the first ``count`` statements of a transaction can see, and the nodes they touch."""
+
+    def __init__(self) -> None:
+        self.count = 0
+        self.last_unanchored = 0
+        self.groups: dict[tuple[int, _Types], _Group] = {}  # by the number and types of the hops
+        self.touched: set[int] = set()  # existing nodes that they have changed or connected
         self._reads: dict[object, ReadSet | None] = {}  # by shape
-        self._touched: set[int] = set()  # by the statements so far
-        self._near = lru_cache(maxsize=64)(self._find_near)
-        self._values = lru_cache(maxsize=256)(self._find_values)
+
+    def add_steps(self, steps: list[Step]) -> None:
+        self.touched |= nodes_among(as_array(conflict_keys(WriteSet(steps))).tolist())
+
+    def add(self, prepared: Prepared, parameters: Mapping[str, Any]) -> None:
+        """Take the next statement."""
+        self.count += 1
+        if prepared.shape not in self._reads:
+            self._reads[prepared.shape] = _reads_of(prepared)
+        reads, statement = self._reads[prepared.shape], prepared.shape.statement
+        finder = _Finder({**parameters, **prepared.literals})
+        try:
+            if reads is None or not isinstance(statement, s.Query):
+                raise _Unknown
+            for clause in statement.parts[0].clauses:
+                finder.take(clause)
+        except _Unknown:
+            self.last_unanchored = self.count
+            return
+        types = None if None in reads.types else tuple(sorted(filter(None, reads.types)))
+        group = self.groups.setdefault((finder.hops, types), _Group())
+        group.last = self.count
+        for key, values in finder.values:
+            group.anchors.setdefault(key, {}).update(dict.fromkeys(values, self.count))
+
+
+class Changes(NamedTuple):
+    """What has changed between two states of a graph. ``nodes`` has the relationships' ends."""
+
+    roots: tuple[Root, Root]
+    nodes: IntArray
+    relationships: IntArray
 
     @staticmethod
-    def between(old: Root, new: Root, chunks_max: int) -> Changes | None:
-        """None if the schemas differ, or more than ``chunks_max`` chunks."""
+    def between(old: Root, new: Root, statements: int) -> Changes | None:
+        """None if the schemas differ, or it is cheaper to run so many statements again."""
         chunks = count()
 
         def check() -> None:
-            if next(chunks) > chunks_max:
+            if next(chunks) > statements:
                 raise _Unknown
 
         if old.schema is not new.schema and rules_of(old) != rules_of(new):
@@ -232,62 +259,37 @@ class Changes:
         for root in (old, new):
             parts += root.relationship_ends(relationships[root.relationships_alive(relationships)])
         nodes = distinct(np.concatenate(parts))
-        return Changes(old, new, nodes) if len(nodes) <= _NEAR_MAX else None
+        is_few = len(nodes) <= min(_NEAR_MAX, _NODES_PER_STATEMENT * statements)
+        return Changes((old, new), nodes, relationships) if is_few else None
 
-    def anchors_of(
-        self, prepared: Prepared, parameters: Mapping[str, Any], steps: list[Step]
-    ) -> Anchors | None:
-        """The anchors of a statement that has written ``steps``; None if it is not anchored."""
-        if prepared.shape not in self._reads:
-            self._reads[prepared.shape] = _reads_of(prepared)
-        reads, statement = self._reads[prepared.shape], prepared.shape.statement
-        if reads is None or WriteSet(steps).rows > _VALUES_MAX:
-            return None
-        assert isinstance(statement, s.Query), "it has a read set"
-        finder = _Finder({**parameters, **prepared.literals})
-        try:
-            for clause in statement.parts[0].clauses:
-                finder.take(clause)
-        except _Unknown:
-            return None
-        found = finder.found
-        found.types = None if None in reads.types else tuple(sorted(filter(None, reads.types)))
-        found.touched = _touched_by(steps)
-        return found
+    def last_affected(self, reach: Reach) -> int:
+        """The number of the last statement that may do something else in the new state, or 0."""
+        last = reach.last_unanchored
+        for (hops, types), group in reach.groups.items():
+            near = self._near(hops, types)
+            # Neither state has the transaction's own values and relationships.
+            if near is None or not reach.touched.isdisjoint(near.tolist()):
+                last = max(last, group.last)
+                continue
+            for key, numbers in group.anchors.items():
+                last = max([last, *(numbers.get(value, 0) for value in self._values(near, key))])
+        return last
 
-    def note_steps(self, steps: list[Step]) -> None:
-        """Take what a statement has written that is not anchored."""
-        self._touched |= _touched_by(steps)
-
-    def affect(self, anchors: Anchors) -> bool:
-        """Whether a statement may do something else in the new state."""
-        self._touched |= anchors.touched
-        near = self._near(anchors.hops, anchors.types)
-        # Neither state has the transaction's own values and relationships.
-        if near is None or not near.isdisjoint(self._touched):
-            return True
-        return any(
-            not values.isdisjoint(self._values(anchors.hops, anchors.types, key))
-            for key, values in anchors.values.items()
-        )
-
-    def _find_near(self, hops: int, types: _Types) -> set[int] | None:
+    def _near(self, hops: int, types: _Types) -> IntArray | None:
         """The nodes within so many hops of a changed one; None if there are too many."""
-        nodes = self._nodes
+        nodes = self.nodes
         for _ in range(hops):
             parts = [nodes]
-            for root in self._roots:
+            for root in self.roots:
                 alive = nodes[root.nodes_alive(nodes)]
                 if len(nodes) + root.degree(alive, "both", types).sum() > _NEAR_MAX:
                     return None
                 parts += root.relationship_ends(root.expand(alive, "both", types)[1])
             nodes = distinct(np.concatenate(parts))
-        return set(nodes.tolist())
+        return nodes
 
-    def _find_values(self, hops: int, types: _Types, key: str | None) -> set[Any]:
-        near = self._near(hops, types) or set()
+    def _values(self, nodes: IntArray, key: str | None) -> set[Any]:
         if key is _ID:
-            return _comparable(near)
-        nodes = np.array(sorted(near), dtype=np.int64)
-        columns = (root.node_property(nodes[root.nodes_alive(nodes)], key) for root in self._roots)
+            return _comparable(nodes.tolist())
+        columns = (root.node_property(nodes[root.nodes_alive(nodes)], key) for root in self.roots)
         return _comparable(value for column in columns for value in column.to_list())

@@ -5,8 +5,12 @@ would have got the same rows and counters, it would have asked the same. So the 
 transaction as if it had begun on the newer state, and takes the place of the first one.
 
 That covers whatever a query can depend on, nodes that were not there included, and a change that
-made no difference to the client costs no retry. In a long transaction, a statement that the
-change cannot have affected (``anchors.py``) does not run. Its writes are applied as they are.
+made no difference to the client costs no retry. A long transaction runs again only up to the last
+statement that the change can have affected (``anchors.py``). If that part writes what it wrote
+before, the change is merged into the transaction's own graph. So the move costs as much as the
+change, however long the transaction is.
+
+Until a move, a statement is kept as the bytes of its request and of its reply.
 
 A serializable transaction must always be able to run again. At the snapshot level, one that has an
 ``obstacle`` stays on its state instead.
@@ -17,19 +21,22 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from math import inf
 from random import Random
-from typing import Any, Literal, NamedTuple
+from typing import Any, cast
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from rayft.actors.base import limits
-from rayft.actors.database.execution.isolation.anchors import Anchors, Changes
+from rayft.actors.database.execution.isolation.anchors import Changes, Reach
 from rayft.actors.database.execution.isolation.key_set import KeySet
-from rayft.actors.database.execution.isolation.sent_rows import SentRows
+from rayft.actors.database.execution.isolation.sent_rows import KEPT_BYTES_MAX, SentRows
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Statement
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
+from rayft.graph.branches.merge import merge
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.engine import Engine, Prepared, Result, Transaction
@@ -68,18 +75,9 @@ _OUTSIDE = "it has used LOAD CSV, a user's function or a gds procedure, which mu
 _Ranges = Sequence[tuple[bool, int, int]]
 
 
-class _Mark(NamedTuple):
-    """Where a statement's steps and merged steps end in the write set, and its keys if any."""
-
-    steps: int
-    merged: int
-    keys: tuple[ConflictKeys, ConflictKeys] | None
-
-
 class _Statement(Struct):
     prepared: Prepared
-    parameters: bytes  # still encoded: decoded values take ten times the memory
-    rows: SentRows
+    request: Statement  # its parameters are still encoded: decoded ones take ten times the memory
     # Both are drawn when the statement first asks, which most never do.
     now: Moment | None = None
     seed: int | None = None
@@ -88,9 +86,22 @@ class _Statement(Struct):
     # differently, and so cause a needless conflict.
     generated: bool = False
     counters: Counters | None = None
+    told: Reply | SentRows | None = None  # its reply, if that has all rows and is small
     is_elsewhere: bool = False  # a reader actor has its result
-    mark: _Mark = _Mark(0, 0, None)
-    anchors: Anchors | Literal[False] | None = False  # False until they are looked for
+    ends: tuple[int, int] = (0, 0)  # of its steps and merged steps in the write set
+
+    def parameters(self) -> dict[str, Any]:
+        raw = self.request.parameters
+        return decode_parameters(raw, DIALECTS[self.request.dialect]) if raw else {}
+
+    def rows(self) -> SentRows:
+        """What the client was told of the result."""
+        told = self.told
+        if isinstance(told, Reply):
+            self.told = SentRows(DIALECTS[self.request.dialect], has_more=False, is_open=False)
+            self.told.add(told.rows, told.body)
+        assert isinstance(self.told, SentRows), "it was answered"
+        return self.told
 
 
 class _LazyRandom(Struct):
@@ -108,24 +119,24 @@ class _LazyRandom(Struct):
         return getattr(self.rng, name)
 
 
-class _Inputs(IdAllocator):
-    """Gives a statement its time, random numbers and new ids: those of its last run, if any."""
+class _Inputs(Struct):
+    """Gives a statement its time and new ids: those of its last run, if any."""
 
-    __slots__ = ("_reused", "_runtime", "_source", "_statement", "taken")
-
-    def __init__(self, source: IdAllocator, runtime: Runtime) -> None:
-        self._source, self._runtime = source, runtime
+    _source: IdAllocator
+    _runtime: Runtime
+    _statement: Any = None  # the one that runs
+    _reused: int = 0
+    taken: list[tuple[bool, int, int]] = []
 
     def begin(self, work: Transaction, statement: _Statement) -> None:
-        self._statement, self._reused = statement, 0
-        self.taken: list[tuple[bool, int, int]] = []
+        self._statement, self._reused, self.taken = statement, 0, []
         # One for each: rows of an earlier statement may be read while a later one runs.
         work.random = _LazyRandom(statement, self._runtime.rng)  # type: ignore[assignment]
 
     def now(self) -> Moment:
         if self._statement.now is None:
             self._statement.now = self._runtime.now()
-        return self._statement.now
+        return cast(Moment, self._statement.now)
 
     def nodes(self, count: int) -> int:
         return self._take(True, count, self._source.nodes)
@@ -149,9 +160,7 @@ class Written(Struct):
     root: Root
     work: Transaction
     _keys: list[tuple[ConflictKeys, ConflictKeys]] = []  # of each statement
-    _unmarked: tuple[ConflictKeys, ConflictKeys] | None = None  # of the last statement
-    _steps: int = 0
-    _merged: int = 0
+    ends: tuple[int, int] = (0, 0)  # of the steps and merged steps whose keys these are
     # The ids of the nodes that the first ``_merged_steps`` steps of MERGEs have created.
     _merged_nodes: KeySet | None = None
     _merged_steps: int = 0
@@ -161,49 +170,25 @@ class Written(Struct):
 
     def add_statement(self, whole: WriteSet) -> tuple[ConflictKeys, ConflictKeys]:
         """Add and return both kinds of keys of the steps that ``whole`` has gained."""
-        new, start = whole, self._steps
-        if self._steps:
-            new = WriteSet(whole.steps[self._steps :], whole.merged[self._merged :])
-        merged_start = self._merged
-        self._steps, self._merged = len(whole.steps), len(whole.merged)
+        new, (start, merged_start) = whole, self.ends
+        if start:
+            new = WriteSet(whole.steps[start:], whole.merged[merged_start:])
+        self.ends = len(whole.steps), len(whole.merged)
         entities = conflict_keys(new)
         if merged_start and new.merged:
             entities = self._with_merges(entities, whole.merged, merged_start)
         unique = unique_keys(self.root, new)
         if start and (rekeying := rekeying_steps(self.root.schema, new.steps)):
             unique = self._with_rekeyed(unique, WriteSet(rekeying), whole.steps, start)
-        keys = self._unmarked = entities, unique
-        self._keys.append(keys)
+        self._keys.append((entities, unique))
         if len(self._keys) > _UNJOINED_MAX:
             self.joined()
-        return keys
+        return entities, unique
 
-    def mark(self) -> _Mark:
-        """Describe the statement that has just ended, for ``take_over``."""
-        keys, self._unmarked = self._unmarked, None
-        return _Mark(self._steps, self._merged, keys)
-
-    def take_over(self, whole: WriteSet, statements: Sequence[_Statement]) -> None:
-        """Apply and add what the next statements have written to ``whole`` in another state."""
-        keys = [each.mark.keys for each in statements if each.mark.keys is not None]
-        if not keys:
-            return
-        steps, merged, _ = statements[-1].mark
-        new = WriteSet(whole.steps[self._steps : steps], whole.merged[self._merged : merged])
-        # Their entities have not changed, so only a unique key can have become wrong.
-        new.is_checked = not any(len(unique) for _, unique in keys)
-        root = self.work.root.fork()  # others read the one that it has
-        try:
-            root.apply(new, partial=True)
-        except ConstraintError as error:
-            raise ConflictError(
-                "Another transaction was committed since this one began, and a query of this one "
-                f"would now fail: {error.message}\nNothing of it was done; run it again."
-            ) from error
-        self.work.root = root
-        self.work.write_set.extend(new)
-        self._keys += keys
-        self._steps, self._merged = steps, merged
+    def go_on(self, root: Root, work: Transaction, ends: tuple[int, int]) -> Written:
+        """Go on in a newer state, without the last statement if that lies beyond ``ends``."""
+        keys = self._keys if ends == self.ends else self._keys[:-1]
+        return replace(self, root=root, work=work, ends=ends, _keys=keys)
 
     def _with_rekeyed(
         self, unique: ConflictKeys, rekeying: WriteSet, steps: list[Step], start: int
@@ -242,10 +227,10 @@ class Written(Struct):
 
     def joined(self) -> tuple[ConflictKeys, ConflictKeys]:
         """Both kinds of keys of all statements."""
-        if len(self._keys) != 1:
-            entities = KeySet(*[keys for keys, _ in self._keys])
-            self._keys = [(entities.joined(), KeySet(*[keys for _, keys in self._keys]).joined())]
-        return self._keys[0]
+        keys = self._keys
+        if len(keys) > 2:  # the last one stays apart for ``go_on``
+            keys = self._keys = [_joined(keys[:-1]), keys[-1]]
+        return keys[0] if len(keys) == 1 else _joined(keys)
 
 
 class Recording:
@@ -260,6 +245,8 @@ class Recording:
     _obstacle = ""
     _is_replaying = False
     _bytes = 0
+    _reach: Reach | None = None  # of the statements that were there at the last move
+    _saved: tuple[Root, int] | None = None  # its graph after that move, and the steps in it
 
     def __init__(
         self,
@@ -276,7 +263,8 @@ class Recording:
         self._inputs = _Inputs(allocator, runtime)
         self._limits = query_limits
         self._runtime = runtime
-        self._statements: dict[int, _Statement] = {}  # by the ids of their requests
+        self._statements: list[_Statement] = []
+        self._cursors: dict[int, int] = {}  # by the ids of requests, the places of their statements
         self.work = self._begin(root)
         self.written = Written(root, self.work)
 
@@ -284,7 +272,7 @@ class Recording:
         return Transaction(
             self._engine,
             root,
-            self._inputs,
+            self._inputs,  # type: ignore[arg-type]
             now=self.began,
             random=self._runtime.rng,
             limits=self._limits,
@@ -303,8 +291,7 @@ class Recording:
         Raises ``GraphError``.
         """
         work, inputs = self.work, self._inputs
-        rows = SentRows(DIALECTS[sent.dialect], inf if self.serializable else COLUMN_ROWS_MAX)
-        statement = self._last = _Statement(prepared, sent.parameters, rows)
+        statement = self._last = _Statement(prepared, sent)
         if prepared.shape.analysed.uses_gds:
             self.note_outside_effect()
         inputs.begin(work, statement)
@@ -320,15 +307,17 @@ class Recording:
         statement.ids, statement.counters = inputs.taken, result.counters
         return result
 
-    def keep(self, request_id: int, *, is_elsewhere: bool = False) -> SentRows | None:
+    def keep(
+        self, request_id: int, whole: Reply | None = None, *, is_elsewhere: bool = False
+    ) -> SentRows | None:
         """Keep the last statement, which is about to be answered. Raises ``LimitError``.
 
-        The caller must enter the rows that it sends into what is returned.
+        Unless its ``whole`` reply is given, the caller enters the rows into what is returned.
         """
-        statement = self._last
-        statement.is_elsewhere, statement.mark = is_elsewhere, self.written.mark()
+        statement, sent = self._last, self._last.request
+        statement.told, statement.ends = whole, self.written.ends
         self.only_gds_writes &= statement.prepared.shape.analysed.only_gds_writes
-        self._bytes += STATEMENT_BYTES + len(statement.prepared.text) + len(statement.parameters)
+        self._bytes += STATEMENT_BYTES + len(sent.query) + len(sent.parameters)
         if self._bytes > limits.RECORDING_BYTES_MAX:
             most = f"{limits.RECORDING_BYTES_MAX >> 20} MiB"
             if self.serializable:
@@ -340,15 +329,20 @@ class Recording:
                 )
             self._obstacle = f"its queries and parameters take more than {most}"
         if self._obstacle:
-            self._statements.clear()
+            self._statements, self._cursors = [], {}
             return None
-        self._statements[request_id] = statement
-        return statement.rows
+        self._statements.append(statement)
+        if whole is None:
+            columns_max = inf if self.serializable else COLUMN_ROWS_MAX
+            statement.told = SentRows(DIALECTS[sent.dialect], columns_max)
+            statement.is_elsewhere = is_elsewhere
+            self._cursors[request_id] = len(self._statements) - 1
+        return statement.rows() if whole is None or len(whole.body) > KEPT_BYTES_MAX else None
 
     def rows_of(self, request_id: int) -> SentRows | None:
         """What ``keep`` has returned for a request, if the statement is still kept."""
-        statement = self._statements.get(request_id)
-        return None if statement is None else statement.rows
+        place = self._cursors.get(request_id)
+        return None if place is None else self._statements[place].rows()
 
     def note_outside_effect(self) -> None:
         """Note that a statement is about to do what must not be repeated.
@@ -365,10 +359,10 @@ class Recording:
     @property
     def obstacle(self) -> str:
         """Why the statements cannot run again; empty if they can."""
-        for statement in self._statements.values():
-            if not statement.rows.is_comparable:
+        for statement in map(self._statements.__getitem__, self._cursors.values()):
+            if not statement.rows().is_comparable:
                 return "one of its results is too large to be compared"
-            if statement.is_elsewhere and statement.rows.is_open:
+            if statement.is_elsewhere and statement.rows().is_open:
                 return "one of its results has not been read to the end"
         return self._obstacle
 
@@ -391,63 +385,95 @@ class Recording:
             LimitError: the time or the memory of the transaction is used up.
         """
         self.check_movable()
-        statements = list(self._statements.values())
-        if only_if_small and not _are_small(statements):
+        if only_if_small and not _are_small(self._statements):
             return False
-        changes = None
-        if len(statements) > SHORT_STATEMENTS_MAX and self._limits.restrictions is None:
-            changes = Changes.between(self.written.root, root, chunks_max=len(statements))
         self._is_replaying = True
         try:
-            return self._move(root, statements, changes, only_if_small)
+            return self._move(root, only_if_small)
         finally:
             self._is_replaying = False
 
-    def _move(
-        self, root: Root, statements: list[_Statement], changes: Changes | None, only_if_small: bool
-    ) -> bool:
-        """While there are ``changes``, the new write set is a beginning of the old one."""
-        work, before = self._begin(root), self.work.write_set
-        written, runs = Written(root, work), []
-        skipped: list[_Statement] = []
-        first = 0  # of the statement's steps in the old write set
-        for number, statement in enumerate(statements, 1):
-            if changes is not None and not _is_affected(statement, changes, before, first):
-                skipped.append(statement)
-            else:
-                written.take_over(before, skipped)
-                if (result := self._replay(work, number, statement, only_if_small)) is None:
-                    return False
-                if result.query_type != "r":
-                    written.add_statement(work.write_set)
-                successor, mark = result if statement.rows.is_open else None, written.mark()
-                runs.append((statement, successor, self._inputs.taken, mark))
-                skipped = []
-                if changes is not None and not _has_written_the_same(
-                    statement, before, work, first
-                ):
-                    changes = None
-            first = statement.mark.steps
-        written.take_over(before, skipped)
+    def _move(self, root: Root, only_if_small: bool) -> bool:
+        work, statements = self._begin(root), self._statements
+        written, runs, changes, merged = Written(root, work), [], None, None
+        if len(statements) > SHORT_STATEMENTS_MAX and self._limits.restrictions is None:
+            changes = Changes.between(self.written.root, root, len(statements))
+        affected = len(statements) if changes is None else self._last_affected(changes)
+        for place, statement in enumerate(statements):
+            if changes and place == affected and (merged := self._merged(changes, place, work)):
+                break
+            if (result := self._replay(work, place + 1, statement, only_if_small)) is None:
+                return False
+            if result.query_type != "r":
+                written.add_statement(work.write_set)
+            successor = result if statement.rows().is_open else None
+            runs.append((statement, successor, self._inputs.taken, written.ends))
         self.check_movable()  # a procedure may have caught the error
-        for statement, successor, ids, mark in runs:
-            statement.rows.successor, statement.ids, statement.mark = successor, ids, mark
-            statement.anchors = statement.anchors if changes is not None else False
+        for statement, successor, ids, ends in runs:
+            statement.rows().successor, statement.ids, statement.ends = successor, ids, ends
+        if merged is None:
+            self._reach = self._saved = None
+        else:
+            whole, (steps, merges) = self.work.write_set, statements[-1].ends
+            work = self._begin(merged)
+            work.write_set.extend(WriteSet(whole.steps[:steps], whole.merged[:merges]))
+            written = self.written.go_on(root, work, (steps, merges))
+            self._saved = merged, steps
         self.work, self.written, self.has_moved = work, written, True
         return True
+
+    def _last_affected(self, changes: Changes) -> int:
+        """The number of the last statement that must run again; 0 if none must."""
+        reach, statements = self._reach or Reach(), self._statements
+        self._reach = reach
+        steps = self.work.write_set.steps
+        reach.add_steps(steps[self._steps_of(reach.count) : self._steps_of(len(statements))])
+        for statement in statements[reach.count :]:
+            reach.add(statement.prepared, statement.parameters())
+        unread = [place + 1 for place in self._cursors.values() if statements[place].rows().is_open]
+        return max([changes.last_affected(reach), *unread])
+
+    def _steps_of(self, count: int) -> int:
+        """How many steps the first ``count`` statements have written."""
+        return self._statements[count - 1].ends[0] if count else 0
+
+    def _merged(self, changes: Changes, count: int, replay: Transaction) -> Root | None:
+        """The transaction's graph with the changes, if ``count`` statements have run as before."""
+        whole, again, (old, new) = self.work.write_set, replay.write_set.steps, changes.roots
+        before = whole.steps[: self._steps_of(count)]
+        if whole.projections or whole.triggers or whole.has_schema or len(before) != len(again):
+            return None
+        # Python finds 1 and 1.0 equal. And a merge overlooks a write that has changed nothing.
+        if before and (
+            encode(WriteSet(before)) != encode(WriteSet(again))
+            or _ids_of(before).contains_each(changes.relationships).any()
+        ):
+            return None
+        # The transaction's present graph may have the writes of a statement that is not answered.
+        saved, start = self._saved or (old, 0)
+        own = saved.fork()
+        try:
+            own.apply(WriteSet(whole.steps[start : self._statements[-1].ends[0]]), partial=True)
+            planned = merge(old, own, new)
+            merged = None if planned.conflict_count or own.dangling else planned.applied_to(own)
+        except (ConflictError, ConstraintError, LimitError):
+            return None
+        if merged is not None:
+            merged.changes, merged.projections = new.changes, new.projections
+            merged.triggers = new.triggers
+        return merged
 
     def _replay(
         self, work: Transaction, number: int, statement: _Statement, only_if_small: bool
     ) -> Result | None:
-        raw = statement.parameters
         try:
-            parameters = decode_parameters(raw, statement.rows.dialect) if raw else {}
+            parameters = statement.parameters()
             self._inputs.begin(work, statement)
             work.code_generation = ALWAYS if statement.generated else NEVER
             result = (work.run_small if only_if_small else work.run)(statement.prepared, parameters)
             if result is not None and result.counters != statement.counters:
                 raise _conflict(number, statement, "make another number of changes")
-            if result is not None and not statement.rows.are_first_of(result):
+            if result is not None and not statement.rows().are_first_of(result):
                 raise _conflict(number, statement, "return other rows")
         except (ConflictError, LimitError):
             raise
@@ -456,27 +482,9 @@ class Recording:
         return result
 
 
-def _is_affected(statement: _Statement, changes: Changes, whole: WriteSet, first: int) -> bool:
-    """Whether a statement must run again, whose steps in ``whole`` begin at ``first``."""
-    if statement.anchors is False:
-        raw, steps = statement.parameters, whole.steps[first : statement.mark.steps]
-        parameters = decode_parameters(raw, statement.rows.dialect) if raw else {}
-        statement.anchors = changes.anchors_of(statement.prepared, parameters, steps)
-    if statement.anchors is None:
-        changes.note_steps(whole.steps[first : statement.mark.steps])
-        return True
-    return changes.affect(statement.anchors) or statement.rows.is_open
-
-
-def _has_written_the_same(
-    statement: _Statement, before: WriteSet, work: Transaction, first: int
-) -> bool:
-    """Whether a statement's second run has made the steps that it has in ``before``."""
-    now, (steps, merged, _) = work.write_set, statement.mark
-    if (len(now.steps), len(now.merged)) != (steps, merged):
-        return False
-    old, new = WriteSet(before.steps[first:steps]), WriteSet(now.steps[first:])
-    return old.empty or encode(old) == encode(new)  # Python finds 1 and 1.0 equal
+def _joined(keys: list[tuple[ConflictKeys, ConflictKeys]]) -> tuple[ConflictKeys, ConflictKeys]:
+    entities, unique = KeySet(*[each for each, _ in keys]), KeySet(*[each for _, each in keys])
+    return entities.joined(), unique.joined()
 
 
 def _ids_of(steps: list[Any]) -> KeySet:
@@ -487,7 +495,7 @@ def _ids_of(steps: list[Any]) -> KeySet:
 
 def _are_small(statements: list[_Statement]) -> bool:
     return len(statements) <= SHORT_STATEMENTS_MAX and all(
-        each.generated and len(each.parameters) <= limits.SHORT_REQUEST_BYTES_MAX
+        each.generated and len(each.request.parameters) <= limits.SHORT_REQUEST_BYTES_MAX
         for each in statements
     )
 

@@ -14,10 +14,10 @@ from rayft.bolt.versions import Dialect
 from rayft.graph.result import Batch, Result
 from rayft.graph.values.vector import Vector
 
-__all__ = ["SentRows"]
+__all__ = ["KEPT_BYTES_MAX", "SentRows"]
 
 # So many bytes of records are kept as they are, because most results are never compared.
-_KEPT_BYTES_MAX = 1_024
+KEPT_BYTES_MAX = 1_024
 
 
 class SentRows(Struct):
@@ -41,12 +41,8 @@ class SentRows(Struct):
     def add(self, count: int, records: bytes) -> None:
         self.count += count
         self._records += records
-        if len(self._records) > _KEPT_BYTES_MAX:
+        if len(self._records) > KEPT_BYTES_MAX:
             self._hashed()
-
-    def add_whole(self, count: int, records: bytes) -> None:
-        self.is_open = self.has_more = False
-        self.add(count, records)
 
     def add_columns(self, count: int, columns: Sequence[Any]) -> None:
         self.is_comparable = self.is_comparable and self.count + count <= self.columns_max

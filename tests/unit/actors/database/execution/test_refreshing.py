@@ -18,6 +18,7 @@ from rayft.actors.database.rpc.requests import Begin, Commit, Pull, Request, Rol
 from rayft.actors.raft.ready import RefusalReason
 from rayft.bolt.records import decode_records
 from rayft.graph.cypher.codegen import policy
+from rayft.graph.storage.store import Root
 
 WAITS = "waits"
 
@@ -347,6 +348,48 @@ def test_a_move_runs_only_what_a_change_can_have_affected(statement: str, replay
     assert bench.do("MATCH (n:N) RETURN sum(n.x)") == [[64]]
 
 
+def test_a_move_applies_only_what_was_written_since_the_last_one(monkeypatch: Any) -> None:
+    bench = Bench(policy.ALWAYS, False)
+    bench.do("UNWIND range(10, 209) AS i CREATE (:N {id: i, x: 0})")
+    one, steps, apply = bench.open(), [], Root.apply
+
+    def counted(self: Root, write_set: Any, **options: Any) -> Any:
+        steps.append(len(write_set.steps))
+        return apply(self, write_set, **options)
+
+    monkeypatch.setattr(Root, "apply", counted)
+    for node in range(10, 210):
+        if node % 20 == 0:
+            bench.do(add(node))
+        assert bench.answer(bench.send(one, add(node))) == [[1 + (node % 20 == 0)]]
+    assert sum(steps) < 2 * 200
+    assert bench.answer(bench.send(one, "MATCH (n:N) RETURN sum(n.x)")) == [[210]]
+
+
+@pytest.mark.parametrize(
+    ("own", "other", "seen"),
+    [
+        ("SET r.w = 1", "SET r.w = 3", 1),  # its own write changed nothing at first
+        ("RETURN 1", "SET r.w = 3", 3),
+        ("SET r.w = {a: [[1]]}", "CREATE (:Other {w: {b: 2}})", {"a": [[1]]}),
+    ],
+)
+def test_a_long_transaction_reads_its_own_writes_and_the_new_state_after_a_move(
+    own: str, other: str, seen: Any
+) -> None:
+    bench, match = Bench(policy.ALWAYS, False), "MATCH ()-[r:R]->()"
+    bench.leader.configure(nested_properties=True)
+    bench.do("CREATE ()-[:R {w: 1}]->()")
+    one = bench.open(f"{match} {own}", *[add(9)] * 17)
+    bench.write(f"{match} {other}")
+    for _ in range(2):
+        bench.settle()
+        bench.expire_locks()
+    bench.do(add(1))
+    assert bench.answer(bench.send(one, add(1))) == [[2]]
+    assert bench.answer(bench.send(one, f"{match} RETURN r.w")) == [[seen]]
+
+
 # What these have seen is stored, so that a difference changes the graph and fails nothing.
 SEEN = " CREATE (:Seen {{id: 100 + {0}, x: s}})"
 OWN = [
@@ -401,7 +444,7 @@ def test_leaving_statements_out_changes_nothing(seed: int, monkeypatch: pytest.M
     monkeypatch.setattr(recording, "SHORT_STATEMENTS_MAX", 0)
     monkeypatch.setattr(limits, "TRANSACTION_IDLE_SECONDS_MAX", 600)
     between = Changes.between
-    monkeypatch.setattr(Changes, "between", lambda old, new, chunks_max: between(old, new, 99))
+    monkeypatch.setattr(Changes, "between", lambda old, new, _: between(old, new, 99))
     with_anchors = history(seed)
     monkeypatch.setattr(Changes, "between", lambda *_, **__: None)
     assert with_anchors == history(seed)
@@ -487,7 +530,7 @@ def test_a_long_serializable_transaction_allows_no_write_skew(
     one = bench.open(*[add(9)] * 17, told)
     assert bench.do(other) == []
     assert bench.end(one) == "Outdated"
-    assert replays == [18]
+    assert replays[-1:] == [18]
 
 
 def test_a_statement_that_is_left_out_still_meets_a_unique_key_that_was_taken(
@@ -499,4 +542,4 @@ def test_a_statement_that_is_left_out_still_meets_a_unique_key_that_was_taken(
     bench.expire_locks()
     assert bench.answer(other) == bench.do("MATCH (n:N {id: 8}) SET n.x = 1") == []
     assert bench.answer(bench.send(one, add(8))) == "Outdated"
-    assert (replays, bench.do(read(20))) == ([], [[2]])
+    assert (replays[-1], bench.do(read(20))) == (18, [[2]])
