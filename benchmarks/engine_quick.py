@@ -17,7 +17,8 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from neo4j.time import DateTime
 
-from rayft.graph.engine import Engine, Transaction, run_batch
+from rayft.graph.engine import Engine, Transaction
+from rayft.graph.shared_runs import run_shared
 from rayft.graph.storage.store import IdAllocator, Root
 
 _NOW = DateTime(2024, 1, 1)
@@ -51,9 +52,8 @@ class Bench:
     def batch(self, text: str, parameters: Sequence[dict[str, Any]]) -> None:
         prepared = self.engine.prepare(text)
         requests = [(prepared, values) for values in parameters]
-        outcome = run_batch(
-            self.engine, self.root, self.allocator, requests, now=_NOW, random=_RANDOM
-        )
+        outcome = run_shared(self.root, self.allocator, requests, now=_NOW, random=_RANDOM)
+        assert outcome is not None and outcome.root is not None, "the plan allows a shared run"
         self.root = outcome.root
 
     def measure(

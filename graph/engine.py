@@ -45,7 +45,6 @@ from rayft.graph.library.procedures.load_csv import NO_FILES
 from rayft.graph.library.procedures.show import procedure_name, show_query
 from rayft.graph.result import Result
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
-from rayft.graph.shared_runs import BatchOutcome, run_batch
 from rayft.graph.storage.store import Root
 from rayft.graph.transaction import Transaction
 from rayft.graph.values.temporal.values import Moment
@@ -54,7 +53,6 @@ if TYPE_CHECKING:
     from random import Random
 
 __all__ = [
-    "BatchOutcome",
     "BatchedStatement",
     "Engine",
     "Prepared",
@@ -62,7 +60,6 @@ __all__ = [
     "Result",
     "Step",
     "Transaction",
-    "run_batch",
 ]
 
 _TEXTS_MAX = 1_000

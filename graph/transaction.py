@@ -2,11 +2,11 @@
 
 A transaction changes its root as its writes run and gathers their write sets. It takes nothing
 back: after a statement has failed, the transaction is ``failed`` and its root must be dropped by
-the caller, unless ``untouched`` says that the statement changed nothing.
+the caller. A ``shared`` root is never changed.
 
 A small statement that runs often is run by a generated function (``cypher/codegen``), which writes
-to an ``Overlay``. In an explicit transaction these changes stay *pending* beside the root until
-somebody needs a root that has them, so most small transactions never change or copy a chunk.
+to an ``Overlay``. Beside a shared root, and in an explicit transaction, these changes stay
+*pending* until somebody needs a root that has them. So most small transactions copy no chunk.
 
 For a user with restrictions, a view takes the place of the root from the start
 (``restricted/view.py``). Nothing that runs in the transaction gets hold of the root itself.
@@ -88,7 +88,6 @@ class Transaction:
         "failed",
         "random",
         "read_only",
-        "untouched",
         "write_set",
     )
 
@@ -138,8 +137,6 @@ class Transaction:
         self.write_set = WriteSet([], [])
         self._counted: list[Counters] = []  # of each statement that has written
         self.failed = False
-        # Whether the statement that failed changed nothing of the root.
-        self.untouched = True
         self._allocator = allocator
         self._limits = limits
         self._loans: tuple[Loan, ...] = ()  # for the memory of its writes
@@ -162,13 +159,18 @@ class Transaction:
         self._overlay = None
         if self._pending is not None:
             self._own_root()
-            self.base.apply(self._pending, partial=True)
+            self.base.apply(self._pending, partial=self._explicit)
             self._pending = None
         return self.base
 
     @root.setter
     def root(self, root: Root) -> None:
         self.base, self._pending, self._overlay = root, None, None
+
+    @property
+    def fork(self) -> Root | None:
+        """The fork of a shared root with all writes; None as long as all of them are pending."""
+        return None if self._shared else stored_root(self.root)
 
     def run_small(
         self,
@@ -215,7 +217,6 @@ class Transaction:
         merged: Mapping[str, Any] = parameters or {}
         if prepared.literals:
             merged = {**merged, **prepared.literals}
-        self.untouched = True
         self.failed = True  # until it has succeeded
         expected = prepared.shape.analysed.parameters
         if not expected <= merged.keys() and prepared.mode is not Mode.EXPLAIN:
@@ -279,7 +280,7 @@ class Transaction:
         try:
             return self._generated(prepared, parameters, may_wait=may_wait)
         except CorruptionError:
-            self._overlay, self.failed, self.untouched = None, True, True
+            self._overlay, self.failed = None, True
             raise
 
     def _generated(
@@ -343,8 +344,6 @@ class Transaction:
         """Take over what a statement wrote to the overlay; None if the root refuses it."""
         assert self._overlay is not None
         write_set, counters = self._overlay.take_changes()
-        if not self._explicit:
-            self._overlay = None
         if write_set.empty:
             return counters
         memory = self._limits.memory
@@ -353,7 +352,7 @@ class Transaction:
             return None  # the operators will say why
         if self._pending is not None:
             self._pending.extend(write_set)
-        elif self._explicit and self._limits.restrictions is None:
+        elif (self._explicit or self._shared) and self._limits.restrictions is None:
             self._pending = write_set
         else:  # an overlay knows neither privileges nor hidden keys, so a view is asked at once
             self._overlay = None
@@ -425,21 +424,17 @@ class Transaction:
             writer.run_piece = run_piece if writer.may_write_in_parts else None
         execution.writer = writer
         batches: list[Batch] = []
-        try:
-            for chunk in executable.operator.stream(execution):
-                if prepared.held:
-                    execution.budget.charge(chunk_bytes(chunk))
-                    vectors: Any = [chunk.columns[name] for name in executable.fields]
-                    batches.append((chunk.length, vectors))
-                elif executable.fields:
-                    execution.budget.charge(chunk_bytes(chunk))
-                    source = execution.context.deleted_relationships or self.root
-                    check = execution.budget.check
-                    batches.append(_materialised(chunk, executable.fields, source, check))
-            writer.finish()
-        except BaseException:
-            self.untouched = writer.write_set.empty
-            raise
+        for chunk in executable.operator.stream(execution):
+            if prepared.held:
+                execution.budget.charge(chunk_bytes(chunk))
+                vectors: Any = [chunk.columns[name] for name in executable.fields]
+                batches.append((chunk.length, vectors))
+            elif executable.fields:
+                execution.budget.charge(chunk_bytes(chunk))
+                source = execution.context.deleted_relationships or self.root
+                check = execution.budget.check
+                batches.append(_materialised(chunk, executable.fields, source, check))
+        writer.finish()
         self._add(writer.write_set, writer.counters)
         if execution.budget.loan is not None:
             self._loans += (execution.budget.loan,)
@@ -459,13 +454,12 @@ class Transaction:
             prepared, parameters, now=self._now, random=self.random, limits=self._limits
         )
         self._own_root()
-        self.untouched = False  # what fails may have begun on the root that the caller knows
         while (step := run.next(lambda: self.root.fork())) is not None:
             fallback, name = self.root.fork(), f"neo4j-transaction-{run.steps + 1}"
             try:
                 result = self._dispatch(step.prepared, run.parameters)
             except GraphError as error:
-                self.root, self.untouched = fallback, False
+                self.root = fallback
                 run.failed(error, name)
             else:
                 run.done(result, name)
@@ -510,14 +504,12 @@ class Transaction:
             return
         if write_set.has_schema:  # a procedure can change it in the midst of a query
             if write_set.has_data or self.write_set.has_data:
-                self.untouched = False
                 raise GraphError(
                     "A transaction that writes data cannot change indexes or constraints; use"
                     " a transaction of its own.",
                     code=SCHEMA_AFTER_WRITE,
                 )
         elif self.write_set.has_schema:
-            self.untouched = False
             raise GraphError(
                 "A transaction that has changed indexes or constraints cannot write data; use"
                 " a transaction of its own.",

@@ -24,7 +24,6 @@ from rayft.graph.storage.reading.single import SingleReads
 from rayft.graph.storage.write_set import Counters, WriteSet
 from rayft.graph.storage.writes.apply import apply
 from rayft.graph.storage.writes.constraints import check_required
-from rayft.graph.storage.writes.entity_checks import have_required_properties
 from rayft.graph.storage.writes.validate import check_connected
 
 __all__ = ["IdAllocator", "Root"]
@@ -78,7 +77,7 @@ class Root(SingleReads):
         return Root()
 
     def apply(self, write_set: WriteSet, *, partial: bool = False) -> Counters:
-        """Apply a write set to this root, or raise and change nothing.
+        """Apply a write set to this root. One that is refused has changed nothing.
 
         ``partial`` says that the write set is a step of a transaction that goes on. What
         constraints require of an entity by itself may then still be missing, and a deleted node may
@@ -89,7 +88,7 @@ class Root(SingleReads):
         ``RequiredPropertyError`` for a property that is missing or of a wrong type,
         ``SchemaError`` for schema that exists already or is missing, ``GraphError`` for a write
         set that makes no sense (an id used twice, schema and data mixed), ``CorruptionError`` for
-        a stored block that cannot be read.
+        a stored block that cannot be read. After the last of these, the root must be dropped.
         """
         if not (write_set.projections or write_set.triggers):
             return apply(self, write_set, partial)
@@ -115,6 +114,4 @@ class Root(SingleReads):
         """
         check_connected(self)
         if self.schema.has_required:
-            changes = write_set.entity_changes
-            if changes is None or not have_required_properties(self, changes):
-                check_required(self, WriteSet([*write_set.operations]))
+            check_required(self, write_set.steps)

@@ -7,14 +7,17 @@ The backlogs of triggers are *pending* data, which counts together with the grap
 room must not be refused for the lack of it. So a deletion may add to the backlogs until they alone
 have the limit, and a trigger's run may add to the graph until that alone has it.
 
-Most writes pass by a bound that costs nothing. Beyond that bound the graph is measured, which takes
-a pass over its cells while other databases' writes wait. So a measurement is used again.
+There are three checks, each for what the one before cannot vouch for. Small writes only add their
+growth to the last known size, until that is a hundredth of the limit. Then a bound is computed from
+the counts of all columns. Beyond that bound the graph is measured, which takes a pass over its
+cells while other databases' writes wait. So a measurement is used again.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from math import inf
 from typing import Final
 
 from rayft.actors.database.databases.directory import DatabaseRecord
@@ -32,6 +35,8 @@ __all__ = ["Quota", "check_names"]
 _TOLERANCE: Final = 0.01
 # For each so many bytes of a graph, one more write is refused without a new measurement.
 _BYTES_PER_REFUSAL: Final = 4 * 2**20
+# The growth of a write set with more rows is estimated from a sample.
+_SMALL_ROWS_MAX: Final = 256
 
 
 @dataclass(slots=True)
@@ -48,6 +53,20 @@ class Quota:
 
     def __init__(self) -> None:
         self._last: _Measurement | None = None
+        self._known_bytes = inf  # the graph was no larger at the last ``check`` that it passed
+        self._unchecked_bytes = 0  # the growth by small writes since then
+
+    def surely_fits(self, root: Root, write_sets: Sequence[WriteSet], room: int) -> bool:
+        """Whether write sets keep a graph within ``room``. If not, ``check`` must decide."""
+        unchecked = self._unchecked_bytes
+        for write_set in write_sets:
+            if write_set.projections or write_set.has_schema or write_set.rows > _SMALL_ROWS_MAX:
+                return False
+            unchecked += growth_bytes(root, write_set)
+        if unchecked > _TOLERANCE * room or self._known_bytes + 2 * unchecked > room:
+            return False
+        self._unchecked_bytes = unchecked
+        return True
 
     def check(
         self,
@@ -59,7 +78,7 @@ class Quota:
         """Raise ``GraphError`` if write sets have made ``root`` too large; None for a new graph."""
         limit = record.memory_bytes_max
         if write_sets is None or (self._last is not None and self._last.limit != limit):
-            self._last = None
+            self._last, self._known_bytes = None, inf
         if not limit:
             return
         projects = any(change.added for each in write_sets or () for change in each.projections)
@@ -83,30 +102,33 @@ class Quota:
 
     def _size_beyond(self, limit: int, room: int, root: Root, growth: int) -> int:
         """The size of a graph that has grown by ``growth`` bytes; 0 if it is within ``room``."""
-        shared, last = shared_bytes(root), self._last
+        shared, last, unchecked = shared_bytes(root), self._last, self._unchecked_bytes
+        self._known_bytes, self._unchecked_bytes = inf, 0
         if shared <= room:
-            self._last = None
+            self._last, self._known_bytes = None, shared
             return 0
         if last is not None and last.size <= room:
             # A write may use values that a heap has already, and its estimate may miss large ones.
-            last.growth += growth
-            if last.size + max(last.growth, shared - last.shared) <= room + _TOLERANCE * limit:
+            last.growth += unchecked + growth
+            size = last.size + max(last.growth, shared - last.shared)
+            if size <= room + _TOLERANCE * limit:
+                self._known_bytes = size
                 return 0
         elif last is not None and 0 < last.growth <= growth and last.refusals:
             last.refusals -= 1
             return last.size
         size = measured_bytes(root)
         if size <= room:
-            self._last = _Measurement(limit, size, shared, 0)
+            self._last, self._known_bytes = _Measurement(limit, size, shared, 0), size
             return 0
         self._last = _Measurement(limit, size, shared, growth, size // _BYTES_PER_REFUSAL)
         return size
 
 
-def check_names(record: DatabaseRecord, root: Root, before_bytes: int) -> None:
-    """Raise ``GraphError`` if the catalog has grown from ``before_bytes`` to beyond the limit."""
+def check_names(record: DatabaseRecord, before: Root, after: Root) -> None:
+    """Raise ``GraphError`` if the catalog has grown to beyond the limit."""
     limit = record.memory_bytes_max
-    if limit and (size := catalog_bytes(root)) > max(limit, before_bytes):
+    if (size := catalog_bytes(after)) > max(limit, catalog_bytes(before)):
         subject = "The names of the labels, types and keys of the"
         raise _exceeded(record, subject, size, "Use names that the database has already")
 

@@ -336,6 +336,11 @@ class Database:
     def is_available(self) -> bool:
         return self.record.online and not self.dropped
 
+    @property
+    def takes_writes(self) -> bool:
+        record = self.record
+        return record.online and not (self.dropped or record.read_only or record is SYSTEM)
+
     def check_writable(self) -> None:
         """Raise ``GraphError`` if the database is dropped, stopped or read-only."""
         if not self.is_available:
@@ -366,18 +371,21 @@ class Database:
             return
         raise GraphError(f"{problem}. Nothing was done.", code=codes.STATEMENT_ARGUMENT_ERROR)
 
+    def surely_fits(self, root: Root, write_sets: Sequence[WriteSet]) -> bool:
+        """Whether write sets need no ``check_size``. ``root`` may lack their steps."""
+        pending = root.triggers.by_name and pending_bytes(self.record, root)
+        room = self.record.memory_bytes_max - (pending or 0)
+        return self._quota is not None and self._quota.surely_fits(root, write_sets, room)
+
     def check_size(self, root: Root, write_sets: Sequence[WriteSet] | None = None) -> None:
         """Raise ``GraphError`` if write sets, or else a whole new graph, exceed the memoryLimit."""
         self._quota = self._quota or Quota()
         pending = self.record.memory_bytes_max and pending_bytes(self.record, root)
         self._quota.check(self.record, root, write_sets, pending)
+        if write_sets is None:  # the caller may yet drop that graph
+            self._quota = None
 
     # ----------------------------------------------------------------- the graph
-
-    def apply(self, write_set: WriteSet, encoded: bytes) -> None:
-        """Apply a write set to the head, and enter it into the change log."""
-        self.head.apply(write_set)
-        self.head.changes = self.head.changes.applied(write_set, encoded)
 
     def gains_by_compacting(self, root: Root) -> bool:
         """Whether to compact one of this database's roots. A branch would copy what it shares."""

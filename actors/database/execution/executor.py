@@ -11,7 +11,7 @@ a newer view (``isolation/refreshing.py``).
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, NoReturn
 
@@ -47,7 +47,7 @@ from rayft.actors.database.execution.query_log import QueryLog
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.execution.results import Cursor, ReaderCursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
-from rayft.actors.database.execution.scheduler import Replies, Scheduler, Trial
+from rayft.actors.database.execution.scheduler import Replies, Scheduler
 from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc.dialects import DIALECTS
@@ -67,7 +67,7 @@ from rayft.actors.database.rpc.requests import (
 )
 from rayft.bolt.records import decode_parameters
 from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
-from rayft.graph.engine import BatchOutcome, Engine, Prepared, Result, Transaction, run_batch
+from rayft.graph.engine import Engine, Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
@@ -82,7 +82,7 @@ _SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
 class Executor:
     """Runs statements in their transactions, and sends the replies.
 
-    It is thread-safe, but only one thread may call the methods ``set_...`` and ``run_on_head``.
+    It is thread-safe, but only one thread may call the methods ``set_...``.
 
     Args:
         send: takes replies to a gateway.
@@ -418,57 +418,6 @@ class Executor:
         one_row = replace(self.limits_of(transaction), chunk_rows=1)
         work = self.reader(context.database, transaction.view.root, one_row)
         return work.run(prepared, context.parameters, _part(context.request))
-
-    def run_on_head(
-        self, contexts: Sequence[RequestContext], *, goes_on: bool = False
-    ) -> tuple[BatchOutcome, set[OpenTransaction]]:
-        """Run autocommit writes of one database on its head, as if one after the other.
-
-        Also returns the transactions whose statements were stopped because they take long.
-        ``goes_on`` says that triggers may yet complete the only statement's entities.
-        """
-        database = contexts[0].database
-        transactions: list[Any] = [context.transaction for context in contexts]
-        for transaction in transactions:
-            transaction.on(Event.RUN)
-
-        def authorize(right: Right, procedure: str) -> None:
-            for transaction in transactions:
-                self.guard.authorize(transaction.request, database.record, right, procedure)
-                transaction.has_outside_effects |= self._is_outside(right, procedure)
-
-        trial = Trial(self.runtime, transactions)
-
-        def limits_of(position: int) -> QueryLimits:
-            trial.begin(transactions[position])
-            return self.limits_of(transactions[position], trial.stops_one, trial.before_rows)
-
-        # Statements that share a run share these limits. If the run fails, each runs by itself.
-        shared = replace(
-            self.limits_of(min(transactions, key=lambda transaction: transaction.deadline)),
-            cancelled=trial.stops_shared,
-            before_rows=trial.before_rows,
-            authorize=authorize,
-            restrictions=None,  # those who have any run by themselves
-        )
-        restricted = {at for at, each in enumerate(transactions) if self.restrictions(each)}
-        statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
-        started = self.runtime.clock()
-        outcome = run_batch(
-            self.binder.engine(database.record),
-            database.head,
-            database.ids,
-            statements,
-            limits=shared,
-            limits_of=limits_of,
-            restricted=restricted,
-            partial=goes_on,
-            **self.runtime.surroundings(),
-        )
-        share = (self.runtime.clock() - started) / len(contexts)
-        for context in contexts:
-            context.run_seconds += share
-        return outcome, trial.overran
 
     def limits_of(
         self,

@@ -6,8 +6,8 @@ together.
 
 The *long lane* is the query threads, in which tasks take turns (``query_threads.py``).
 
-Autocommit writes begin in neither, but on the head, where other writes wait for them. A ``Trial``
-stops those that take long there, and they move to the long lane (``long_writes.py``).
+Autocommit writes begin in neither, but in the state machine, where other writes wait for them. A
+``Trial`` stops those that take long there, and they move to the long lane (``long_writes.py``).
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from rayft.actors.database.execution.query_threads import seconds_waited
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.rpc.replies import Reply
 from rayft.graph.cypher.runtime.budget import TERMINATED
-from rayft.graph.errors import LimitError
+from rayft.graph.errors import GraphError, LimitError
 
 __all__ = ["Overran", "Replies", "Scheduler", "Trial"]
 
@@ -93,54 +93,51 @@ class Scheduler:
 
 
 class Overran(Exception):  # no error: the write runs again as a long one
-    """A write was stopped in its trial on the head."""
+    """A write was stopped in its trial."""
 
 
 class Trial:
-    """Stops the statements that run too long on the head, and lists them in ``overran``.
+    """Stops a run that takes too long in the state machine, and raises ``Overran`` at its end.
 
     Processor time decides, so that a small statement does not count as long on a busy server. A
     step on many rows cannot be stopped half-way, so it is not begun.
     """
 
-    __slots__ = ("_all", "_alone", "_cpu", "_runtime", "_since", "_thread", "overran")
+    __slots__ = ("_cpu", "_overran", "_runtime", "_seconds", "_since", "_thread", "_transactions")
 
-    def __init__(self, runtime: Runtime, transactions: list[OpenTransaction]) -> None:
+    def __init__(
+        self, runtime: Runtime, transactions: list[OpenTransaction], seconds: float = 0.0
+    ) -> None:
         self._runtime = runtime
         self._thread = threading.get_ident()
-        self._all = transactions
-        self._alone: OpenTransaction | None = None
+        self._transactions = transactions
+        self._seconds = seconds or limits.TRIAL_SECONDS
         self._since = self._cpu = 0.0
-        self.overran: set[OpenTransaction] = set()
+        self._overran = False
 
-    def begin(self, transaction: OpenTransaction) -> None:
-        """Begin the trial of a statement that runs by itself."""
-        self._alone, self._since = transaction, 0.0
+    def __enter__(self) -> Trial:
+        return self
 
-    def stops_one(self) -> bool:
-        """Whether the statement that has begun last must stop."""
-        transaction = self._alone
-        assert transaction is not None
-        if transaction.aborted is None and self._is_over(limits.TRIAL_SECONDS):
-            self.overran.add(transaction)
-            return True
-        return transaction.aborted is not None
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        # Also without an error: a procedure may have caught the one that was to stop it.
+        if self._overran and isinstance(error, GraphError | None):
+            raise Overran
+
+    def stops(self) -> bool:
+        """Whether the run must stop, because it takes long or a transaction is aborted."""
+        for transaction in self._transactions:
+            if transaction.aborted is not None:
+                return True
+        self._overran = self._overran or self._is_over()
+        return self._overran
 
     def before_rows(self, count: int) -> None:
-        """Raise ``LimitError`` if a statement on the head is about to process too many rows."""
+        """Raise ``LimitError`` if the run is about to process too many rows."""
         if count > limits.LONG_WRITE_ROWS_MIN:
-            if self._alone is not None:
-                self.overran.add(self._alone)
+            self._overran = True
             raise LimitError("The statement is to run beside other writes.", code=TERMINATED)
 
-    def stops_shared(self) -> bool:
-        """Whether a shared run of statements must stop, after which each is tried by itself."""
-        if self._alone is not None:
-            self._alone, self._since = None, 0.0
-        aborted = any(transaction.aborted for transaction in self._all)
-        return aborted or self._is_over(limits.SHARED_TRIAL_SECONDS)
-
-    def _is_over(self, cpu_seconds: float) -> bool:
+    def _is_over(self) -> bool:
         now = self._runtime.clock()
         if not self._since:  # most small statements ask only once
             self._since, self._cpu = now, 0.0
@@ -153,4 +150,4 @@ class Trial:
             return False
         cpu = self._runtime.thread_time()
         self._cpu = self._cpu or cpu
-        return cpu - self._cpu > cpu_seconds
+        return cpu - self._cpu > self._seconds

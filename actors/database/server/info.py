@@ -143,7 +143,7 @@ def storage_info(
         ("waiting_queries", scheduler.waiting),
         ("waiting_writes", machine.writer.waiting_count),
         ("trigger_backlog", sum(one.recent_root().triggers.backlog_count for one in backlogged)),
-        ("trigger_failures", machine.writer.long_writes.firer.failures),
+        ("trigger_failures", machine.writer.firer.failures),
         ("stuck", len(machine.stuck())),
         *fleet.storage_items(),
         *machine.expiry.storage_items(),

@@ -1,4 +1,4 @@
-"""Write sets of consecutive log entries, which a follower applies as one.
+"""Write sets of consecutive log entries, which are applied as one.
 
 The leader has checked each of them. Together, their changes of single entities are many enough to
 be applied as columns (``graph/storage/writes/regrouped.py``).
@@ -7,10 +7,11 @@ be applied as columns (``graph/storage/writes/regrouped.py``).
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from itertools import chain, groupby
+from itertools import groupby
 
 from rayft.actors.database.execution.database import Database
 from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.packed_changes import decode_logged, is_packed, unpack
 
@@ -41,23 +42,25 @@ class Gathered:
         return taken.items()
 
 
-def apply_logged(database: Database, write_sets: Sequence[bytes]) -> None:
-    """Apply committed write sets to a database's head. Raises what ``Root.apply`` does."""
+def apply_logged(root: Root, write_sets: Sequence[bytes]) -> None:
+    """Apply write sets of the log to a root and its change log. Raises what ``Root.apply`` does."""
     for are_packed, group in groupby(write_sets, is_packed):
         some = list(group)
-        if not (are_packed and _apply_as_one(database, some)):
-            for encoded in some:
-                write_set = decode_logged(encoded)
-                write_set.is_checked = True
-                database.apply(write_set, encoded)
+        for encoded in () if are_packed and _apply_as_one(root, some) else some:
+            write_set = decode_logged(encoded)
+            write_set.is_checked = True
+            root.apply(write_set)
+            root.changes = root.changes.applied(write_set, encoded)
 
 
-def _apply_as_one(database: Database, packed: list[bytes]) -> bool:
+def _apply_as_one(root: Root, packed: list[bytes]) -> bool:
     """Returns False and changes nothing if the write sets are not valid as a single one."""
-    steps, triggers = zip(*map(unpack, packed), strict=True)
-    whole = WriteSet([*chain(*steps)], triggers=(*chain(*triggers),), is_checked=True)
+    whole = WriteSet([], [], is_checked=True)
+    for steps, triggers in map(unpack, packed):
+        whole.steps += steps
+        whole.triggers += triggers
     try:
-        database.apply(whole, b"")  # the packed form has nothing for the change log
+        root.apply(whole)  # the packed form has nothing for the change log
     except CorruptionError:
         raise
     except GraphError:

@@ -285,7 +285,7 @@ class Replica:
     def _apply_write_sets(self, database: Database, write_sets: Sequence[bytes]) -> None:
         if not database.is_suspended:
             try:
-                apply_logged(database, write_sets)
+                apply_logged(database.head, write_sets)
                 self._show_head(database)
                 return
             except DamageError:
@@ -553,17 +553,13 @@ class Replica:
         for _ in undone:
             self.pending.pop()
         for database in {database for speculation in undone for database in speculation.views}:
-            self.reset_head(database)
+            proposed = (s.views[database][0] for s in reversed(self.pending) if database in s.views)
+            database.head = (next(proposed, None) or database.view()).fork()
             if not any(database in speculation.views for speculation in self.pending):
                 # The undone versions have conflict keys, which transactions must get past.
                 root, index = database.view(), self.applied_index
                 database.set_view(root, database.version, index, self.leading_term)
         return undone
-
-    def reset_head(self, database: Database) -> None:
-        """Undo what was executed on a database's head and not proposed."""
-        proposed = (s.views[database][0] for s in reversed(self.pending) if database in s.views)
-        database.head = (next(proposed, None) or database.view()).fork()
 
     def exchange(self, database: Database, root: Root) -> None:
         """Replace the leader's head of a database by another graph, for later writes."""

@@ -79,7 +79,7 @@ class StateMachine:
         self.writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(replica, executor, self.writer)
         self.expiry = Expiry(replica, executor, self.own_writes, self.writer.long_writes)
-        self._trigger_users = self.writer.long_writes.firer.users
+        self._trigger_users = self.writer.firer.users
         self._backlogs = TriggerBacklogs(replica, executor, self.own_writes, self._trigger_users)
         self._restorer = Restorer(replica, executor, self.writer, host)
         self.commands = CommandQueue(replica, executor, self.writer, self._restorer, host)
@@ -281,7 +281,7 @@ class StateMachine:
         self._restorer.sweep(now)
         self.commands.sweep()
         self.expiry.sweep(now)
-        self.writer.long_writes.firer.sweep(now)
+        self.writer.firer.sweep(now)
         self._compare_digests()
         self._look_at_room()
         self.executor.transactions.sweep(now)

@@ -39,7 +39,6 @@ __all__ = [
     "decode_events",
     "encode_events",
     "events_of",
-    "has_notes",
 ]
 
 CREATE, UPDATE, DELETE = "create", "update", "delete"
@@ -98,7 +97,7 @@ def has_notes(root: Root) -> bool:
 
 def events_of(
     steps: Sequence[w.Step],
-    before: Root | None,
+    before: Root,
     after: Root,
     kinds: Sequence[Kind],
     budget: Budget,
@@ -107,13 +106,13 @@ def events_of(
 ) -> Events:
     """The events of some kinds among the steps that have made ``after`` of ``before``.
 
-    Creations need ``before`` only if it ``has_notes``. With ``creations_update``, the labels and
-    properties of a new entity count as updates, as in APOC. Raises what ``budget`` raises.
+    With ``creations_update``, the labels and properties of a new entity count as updates, as in
+    APOC. Raises what ``budget`` raises.
     """
     by_kind: dict[Kind | None, list[Any]] = {}
     for step in steps:
         by_kind.setdefault(_KINDS_OF_STEPS.get(type(step)), []).append(step)
-    if before is not None and (has_notes(before) or has_notes(after)):
+    if has_notes(before) or has_notes(after):
         _add_disguises(by_kind, before, after, budget)
     events: Events = {}
     for kind in kinds:
@@ -122,13 +121,11 @@ def events_of(
         if event == CREATE:
             found = _ids(own, entity, after, budget)
         elif event == UPDATE:
-            assert before is not None, "only creations need no earlier graph"
             found = _updates(own, entity, before, after, budget)
             if creations_update:
                 created = _entities(by_kind.get((entity, CREATE), ()), entity, after, budget)
                 found += [update for each in created for update in _as_updates(each)]
         else:
-            assert before is not None, "only creations need no earlier graph"
             found = _entities(own, entity, before, budget)
         if found:
             events[kind] = found

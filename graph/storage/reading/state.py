@@ -8,7 +8,7 @@ roots new epochs: from then on neither owns any piece, and each copies what it w
 from __future__ import annotations
 
 from collections.abc import MutableMapping
-from typing import Any, Self
+from typing import Self
 
 from rayft.graph.storage.adjacency import Topology
 from rayft.graph.storage.base.forked_dict import forked
@@ -49,7 +49,6 @@ class RootState:
         "projections",
         "ranges",
         "relationship_columns",
-        "savepoint",
         "schema",
         "table",
         "topology",
@@ -80,8 +79,6 @@ class RootState:
         self.triggers = NO_TRIGGERS
         # Nodes that a transaction half-way has deleted before their relationships.
         self.dangling: tuple[int, ...] = ()
-        # A fork of this root, the steps applied here since, and their rows (``writes/apply.py``).
-        self.savepoint: tuple[RootState, list[Any], int] | None = None
 
     def fork(self) -> Self:
         """Return a copy-on-write copy of this root. Either may be changed from now on."""
@@ -113,18 +110,12 @@ class RootState:
         self.dangling = parent.dangling
         self.epoch = Epoch()
         parent.epoch = Epoch()
-        self.savepoint = parent.savepoint = None
 
     def go_back_to(self, fork: RootState) -> None:
         """Take the graph of an earlier fork of this root, but keep what the root's owner sets."""
         kept = self.database, self.changes, self.projections, self.triggers
         self._become_fork_of(fork)
         self.database, self.changes, self.projections, self.triggers = kept
-
-    @property
-    def is_lost(self) -> bool:
-        """Whether a failed write could not be undone. The root has no pieces then."""
-        return not hasattr(self, "alive")
 
     def add_names(self, labels: list[str], types: list[str], keys: list[str]) -> None:
         """Add new names to the catalog.

@@ -5,10 +5,9 @@ nothing. Everything here is a function of the root's contents and the write set:
 randomness, no iteration over sets, no hash order. The change of one entity is applied by
 ``apply_entities.py``, with the same result as an operation of one row would have here.
 
-A valid write set can still fail half-way, at a block that cannot be read. The root then goes back
-to its *savepoint*, a fork from before. After a fork each piece is copied at its next write, which
-would double the cost of a small write set. So consecutive small ones share a savepoint, and are
-applied to it again after a failure. They then find the blocks loaded that they have read before.
+A valid write set can still fail half-way, at a block that cannot be read. The root is then *lost*:
+it drops its pieces, so that nobody can read, fork or store half a write set. Whoever must outlast
+that applies to a fork.
 """
 
 from __future__ import annotations
@@ -30,7 +29,6 @@ from rayft.graph.storage.entity_changes import (
 )
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.reading.indexes import IndexReads
-from rayft.graph.storage.reading.state import RootState
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
 from rayft.graph.storage.write_set import (
     AddLabel,
@@ -46,7 +44,6 @@ from rayft.graph.storage.write_set import (
     names_in,
 )
 from rayft.graph.storage.writes.apply_entities import ENTITY_APPLIERS, indexes_on
-from rayft.graph.storage.writes.entity_checks import references_hold, surely_valid
 from rayft.graph.storage.writes.index_upkeep import (
     entries_before,
     index_created,
@@ -61,91 +58,53 @@ from rayft.graph.storage.writes.schema_changes import apply_schema
 from rayft.graph.storage.writes.validate import check_references, dangling, validate
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["apply"]
-
-# Write sets with so many rows in all may share one savepoint.
-_REDONE_ROWS_MAX = 2_048
+__all__ = ["apply", "names_are_known"]
 
 
 def apply(root: IndexReads, write_set: WriteSet, partial: bool) -> Counters:
-    """Change ``root`` as the write set says, or raise and change nothing.
-
-    ``partial`` says that more of the transaction follows, which may complete what is created here.
-    Raises ``ConflictError``, ``ConstraintError``, ``SchemaError``, ``CorruptionError`` or
-    ``GraphError``.
-    """
+    """Change ``root`` as the write set says. ``Root.apply`` has the contract."""
     counters = Counters()
     if write_set.has_schema:
-        unchanged = root.fork()
-        try:
-            apply_schema(root, write_set, counters)
-        except BaseException:
-            root.go_back_to(unchanged)
-            raise
+        apply_schema(root, write_set, counters)
         return counters
-    steps, rows = _valid_steps(root, write_set, partial)
-    if (savepoint := root.savepoint) is None or savepoint[2] + rows > _REDONE_ROWS_MAX:
-        savepoint = root.fork(), [], 0
-    saved, done, done_rows = savepoint
-    before = root.schema, root.dangling, root.next_node_id, root.next_relationship_id
+    steps = _valid_steps(root, write_set, partial)
+    if not names_are_known(root, steps):
+        root.add_names(*names_in(unjoined(steps)))
     try:
-        _apply_steps(root, steps, counters)
+        for step in with_many_keys(root, steps):
+            _APPLIERS[type(step)](root, step, counters)
         if partial or root.schema.shared:
             shrinks = not _CREATIONS.issuperset(map(type, steps))
             if partial and shrinks:
                 root.dangling = dangling(root, write_set)
             sweep_indexes(root, shrinks)
     except BaseException:
-        _redo(root, saved, done)
-        root.schema, root.dangling, root.next_node_id, root.next_relationship_id = before
+        del root.alive, root.table, root.topology, root.ranges
+        del root.labels_members, root.node_columns, root.relationship_columns
         raise
-    if rows <= _REDONE_ROWS_MAX:
-        done += steps
-        root.savepoint = saved, done, done_rows + rows
     return counters
 
 
-def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> tuple[list[Any], int]:
-    """Validate a write set, and return the steps that apply it soonest, and their rows."""
+def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> list[Any]:
+    """Validate a write set, and return the steps that apply it soonest."""
     is_long = write_set.is_checked and len(write_set.steps) >= CHANGES_MIN
     if is_long and (changes := write_set.entity_changes) is not None:
         steps = regrouped(root, changes)
         # The order of the steps decides that of new names in the catalog.
-        if steps is not None and _names_are_known(root, unjoined(steps)):
-            return with_single_changes(WriteSet(steps)).steps, len(changes)
-    split = write_set = with_joined_creations(write_set, root.schema)
-    changes = write_set.entity_changes
-    if changes is None:
-        split = with_single_changes(write_set)
-        changes = split.entity_changes
+        if names_are_known(root, unjoined(steps)):
+            write_set = WriteSet(steps, is_checked=True)
+    write_set = with_joined_creations(write_set, root.schema)
+    if write_set.entity_changes is None:
+        write_set = with_single_changes(write_set)
     if write_set.is_checked:  # missing entities show that this root has diverged
-        if changes is None or not references_hold(root, changes, partial=True):
-            check_references(root, write_set)
-    elif changes is None or not surely_valid(root, changes, partial):
+        check_references(root, write_set.steps)
+    else:
         validate(root, write_set, partial)
-    return split.steps, split.rows if changes is None else len(changes)
+    return write_set.steps
 
 
-def _apply_steps(root: IndexReads, steps: list[Any], counters: Counters) -> None:
-    if not _names_are_known(root, steps):
-        root.add_names(*names_in(unjoined(steps)))
-    for step in with_many_keys(root, steps):
-        _APPLIERS[type(step)](root, step, counters)
-
-
-def _redo(root: IndexReads, saved: RootState, done: list[Any]) -> None:
-    """Take a root back to its savepoint, and apply the steps again that had succeeded since."""
-    root.go_back_to(saved)
-    try:
-        _apply_steps(root, done, Counters())
-    except BaseException:
-        # The root lacks writes that it has accepted, so nobody may read, fork or store it.
-        del root.alive, root.table, root.topology, root.ranges
-        del root.labels_members, root.node_columns, root.relationship_columns
-        raise
-
-
-def _names_are_known(root: IndexReads, steps: list[Any]) -> bool:
+def names_are_known(root: IndexReads, steps: list[Any]) -> bool:
+    """Whether the catalog certainly has all labels, types and keys that the steps need."""
     keys = root.key_names.ids
     for step in steps:
         kind = type(step)

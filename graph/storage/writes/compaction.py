@@ -40,7 +40,7 @@ def compact(
 
     Only the thread that may change ``root`` may call it. It ends early when ``goes_on`` is false.
     """
-    changed, root.savepoint = False, None  # it would keep the old pieces
+    changed = False
     for step in _steps(root, 0.0 if thorough else GARBAGE_PART, 0.0 if thorough else STALE_PART):
         step()
         changed = True

@@ -30,7 +30,6 @@ from rayft.graph.storage.entity_changes import (
     RelationshipDeleted,
     RelationshipValue,
 )
-from rayft.graph.storage.index.ranges import complete_keys
 from rayft.graph.storage.reading.indexes import IndexReads
 from rayft.graph.storage.schema import Schema
 from rayft.graph.storage.write_set import (
@@ -41,9 +40,7 @@ from rayft.graph.storage.write_set import (
     SetRelationshipProperty,
     WriteSet,
 )
-from rayft.graph.storage.writes.constraints import unique_indexes
-from rayft.graph.storage.writes.entity_checks import claimed_keys
-from rayft.graph.storage.writes.outcome import outcome
+from rayft.graph.storage.writes.constraints import claimed_keys
 from rayft.graph.values.vector import IntArray
 
 __all__ = [
@@ -109,23 +106,12 @@ def nodes_among(keys: Iterable[int]) -> set[int]:
 
 def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
     """Compute the unique keys of a write set. They are valid within this process."""
-    if not before.schema.constraints:
+    if not before.schema.constraints or write_set.rows > UNIQUE_ROWS_MAX:
         return set()
-    changes = write_set.entity_changes
-    if changes is not None and len(changes) <= SET_KEYS_MAX:
-        return {
-            _UNIQUE | (hash(index.info.name) ^ hash(key)) & _ID_MASK
-            for index, key in claimed_keys(before, changes)
-        }
-    if write_set.rows > UNIQUE_ROWS_MAX:
-        return set()
-    parts, columns = [np.empty(0, dtype=np.int64)], WriteSet([*write_set.operations])
-    for index in unique_indexes(before, columns):
-        if (found := outcome(before, columns, index.info)) is not None and found.members.any():
-            hashes = np.fromiter(map(hash, complete_keys(index.keys(found.vectors()))), np.int64)
-            parts.append(_UNIQUE | (hash(index.info.name) ^ hashes) & _ID_MASK)
-    keys = distinct(np.concatenate(parts))
-    return keys if len(keys) > SET_KEYS_MAX else set(keys.tolist())
+    keys: set[int] = set()
+    for name, claimed in claimed_keys(before, write_set.steps):
+        keys.update([_UNIQUE | (hash(name) ^ hash(key)) & _ID_MASK for key in claimed])
+    return keys if len(keys) <= SET_KEYS_MAX else np.sort(np.fromiter(keys, np.int64, len(keys)))
 
 
 def rekeying_steps(schema: Schema, steps: Sequence[Any]) -> list[Any]:

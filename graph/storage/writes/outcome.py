@@ -1,129 +1,186 @@
-"""Computes the states of entities after a write set, by which constraints are checked.
+"""The final states of the entities in a write set, by which constraints are checked.
 
 A write set says of each thing what it is from then on, not how it differs from before. So the same
 answer comes out whether the root has taken the write set yet or not, and a statement that was
 applied in steps is judged like one that was not.
+
+A NumPy call costs as much for one value as for a thousand. So the values of a few entities come as
+lists, and those of many as vectors, in slices between which other threads run.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections import defaultdict
+from collections.abc import Container, Iterator, Sequence
+from itertools import compress, repeat
 from typing import Any
 
 import numpy as np
-import numpy.typing as npt
+from msgspec import Struct
 
-from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.storage.entity_changes import (
+    ENTITY_CHANGES,
+    LabelAdded,
+    LabelRemoved,
+    NewNode,
+    NewRelationship,
+    NodeValue,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 from rayft.graph.storage.reading.indexes import IndexReads
-from rayft.graph.storage.schema import NODE, ConstraintInfo, IndexInfo
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, ConstraintInfo
 from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
     CreateRelationships,
-    DeleteNodes,
     DeleteRelationships,
-    Operation,
     RemoveLabel,
     SetNodeProperty,
     SetRelationshipProperty,
-    WriteSet,
 )
-from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Outcome", "outcome"]
+__all__ = ["Rows", "outcome"]
 
-_ALL = slice(None)
+# Up to so many entities are sooner read one by one than as arrays.
+_FEW_ROWS = 32
+_LABELLINGS = frozenset([LabelAdded, AddLabel, LabelRemoved, RemoveLabel])
+_OF_RELATIONSHIPS = (
+    CreateRelationships,
+    NewRelationship,
+    RelationshipValue,
+    SetRelationshipProperty,
+    RelationshipDeleted,
+    DeleteRelationships,
+)
 
-
-@dataclass(slots=True)
-class Outcome:
-    """The states after a write set of the entities that an index or constraint may concern.
-
-    ``ids`` ascend. ``members`` marks those that exist and have the rule's label or type.
-    """
-
-    ids: IntArray
-    members: BoolArray
-    columns: list[npt.NDArray[Any]]
-
-    def vectors(self) -> list[Vector]:
-        """The property columns of the entities that the rule concerns."""
-        return [Vector(Kind.OBJECT, column[self.members]) for column in self.columns]
-
-    def values_of(self, owner: int) -> list[Any]:
-        """One entity's values of the rule's properties."""
-        place = int(np.searchsorted(self.ids, owner))
-        return [column[place] for column in self.columns]
+# By kind of entity and name, and then by id: what the steps have last said of a label or a key.
+_Said = defaultdict[tuple[str, str], dict[int, Any]]
 
 
-def outcome(
-    root: IndexReads, write_set: WriteSet, rule: IndexInfo | ConstraintInfo
-) -> Outcome | None:
-    """The final states of the entities that may newly break a rule; None if none can."""
-    touching = _touching_node if rule.entity == NODE else _touching_relationship
-    affected = [op.ids for op in write_set.operations if touching(op, rule)]  # type: ignore[union-attr]
-    if not affected:
-        return None
-    ids = distinct(np.concatenate(affected) if len(affected) > 1 else affected[0])
-    columns = [vector.to_objects().copy() for vector in root.values_of(rule, ids)]
-    found = Outcome(ids, root.members(rule, ids).copy(), columns)
-    for op in write_set.operations:
-        _overlay(found, rule, op)
-    # Last, because what is deleted stays so, whatever was said of it afterwards.
-    kind = DeleteNodes if rule.entity == NODE else DeleteRelationships
-    for op in write_set.operations:
-        if isinstance(op, kind):
-            found.members[_places(ids, op.ids)[0]] = False
-    return found
+class Rows(Struct):
+    """Entities that end with the label or type of ``rule``, with their values of its properties."""
+
+    rule: ConstraintInfo
+    ids: list[int] | IntArray
+    columns: list[Any]  # lists if ``ids`` is one, else vectors
+    # The entities whose keys in the root count no more: they are deleted, or among some ``Rows``.
+    replaced: Container[int] = ()
 
 
-def _touching_node(op: Operation, rule: IndexInfo | ConstraintInfo) -> bool:
-    if isinstance(op, CreateNodes):
-        return rule.label in op.labels
-    if isinstance(op, SetNodeProperty):
-        return op.key in rule.properties
-    return isinstance(op, (AddLabel, RemoveLabel)) and op.label == rule.label
+def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:
+    """Yield the final states of at least those entities that may newly break a constraint."""
+    labels, keys, types, relationship_keys = root.schema.guarded
+    creations: list[Any] = []
+    only_creates = True
+    for step in steps:
+        kind = type(step)
+        if kind is NodeValue or kind is SetNodeProperty:
+            only_creates = only_creates and step.key not in keys
+        elif kind is NewNode or kind is CreateNodes:
+            creations.append(step)
+        elif kind is NewRelationship or isinstance(step, CreateRelationships):
+            if step.type in types:
+                creations.append(step)
+        elif kind is RelationshipValue or kind is SetRelationshipProperty:
+            only_creates = only_creates and step.key not in relationship_keys
+        elif kind in _LABELLINGS:
+            only_creates = only_creates and step.label not in labels
+        elif types or (kind is not RelationshipDeleted and kind is not DeleteRelationships):
+            only_creates = False
+    return _created(root, creations) if only_creates else _changed(root, steps)
 
 
-def _touching_relationship(op: Operation, rule: IndexInfo | ConstraintInfo) -> bool:
-    if isinstance(op, CreateRelationships):
-        return op.type == rule.label
-    return isinstance(op, SetRelationshipProperty) and op.key in rule.properties
+def _created(root: IndexReads, creations: list[Any]) -> Iterator[Rows]:
+    """The states of new entities that no later step concerns, which stand in their steps."""
+    for step in creations:
+        for rule in root.schema.rules_on(_names_of_new(step)):
+            if type(step) in ENTITY_CHANGES:
+                yield Rows(rule, [step.id], [[step.properties.get(k)] for k in rule.properties])
+                continue
+            for start in range(0, len(step.ids), SLICE_KEYS):
+                ids = step.ids[start : start + SLICE_KEYS]
+                columns = [
+                    step.properties[key].slice(start, start + SLICE_KEYS)
+                    if key in step.properties
+                    else Vector.nulls(Kind.OBJECT, len(ids))
+                    for key in rule.properties
+                ]
+                yield Rows(rule, ids, columns)
 
 
-def _overlay(found: Outcome, rule: IndexInfo | ConstraintInfo, op: Operation) -> None:
-    """Apply one operation to the entities' states in ``found``."""
-    if rule.entity == NODE:
-        if isinstance(op, CreateNodes):
-            _assign(found, rule, op.ids, op.properties)
-            if rule.label in op.labels:
-                found.members[_places(found.ids, op.ids)[0]] = True
-        elif isinstance(op, SetNodeProperty):
-            _assign(found, rule, op.ids, {op.key: op.values})
-        elif isinstance(op, (AddLabel, RemoveLabel)) and op.label == rule.label:
-            found.members[_places(found.ids, op.ids)[0]] = isinstance(op, AddLabel)
-    elif isinstance(op, CreateRelationships):
-        _assign(found, rule, op.ids, op.properties)
-        found.members[_places(found.ids, op.ids)[0]] = op.type == rule.label
-    elif isinstance(op, SetRelationshipProperty):
-        _assign(found, rule, op.ids, {op.key: op.values})
+def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
+    if isinstance(step, _OF_RELATIONSHIPS):
+        return iter([(RELATIONSHIP, step.type)])  # type: ignore[union-attr]
+    return zip(repeat(NODE), step.labels)
 
 
-def _assign(
-    found: Outcome, rule: IndexInfo | ConstraintInfo, ids: IntArray, properties: dict[str, Vector]
-) -> None:
-    for name, column in zip(rule.properties, found.columns, strict=True):
-        values = properties.get(name)
-        if values is not None:
-            places, rows = _places(found.ids, ids)
-            # Of an id that occurs repeatedly the last value stays, as everywhere.
-            column[places] = values.to_objects()[rows]
+def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:
+    """The states of entities after all steps. The root has what no step says of them."""
+    guarded = root.schema.guarded
+    labels, values = _Said(dict), _Said(dict)
+    names: set[tuple[str, str]] = set()  # whose constraints may be broken
+    deletions: list[tuple[str, Any]] = []
+    for step in steps:
+        entity = RELATIONSHIP if isinstance(step, _OF_RELATIONSHIPS) else NODE
+        guarded_names, keys = guarded[:2] if entity == NODE else guarded[2:]
+        ids = step.id if type(step) in ENTITY_CHANGES else getattr(step, "ids", None)
+        if hasattr(step, "properties"):
+            for name in _names_of_new(step):
+                if name[1] in guarded_names:
+                    _say(labels[name], ids, True)
+                    names.add(name)
+            for key in filter(keys.__contains__, step.properties):
+                _say(values[entity, key], ids, step.properties[key])
+        elif hasattr(step, "key"):
+            if step.key in keys:
+                _say(values[entity, step.key], ids, step.value if type(ids) is int else step.values)
+                names.update(zip(repeat(entity), root.names_of(entity, ids)))
+        elif hasattr(step, "label"):
+            if step.label in guarded_names:
+                _say(labels[NODE, step.label], ids, isinstance(step, LabelAdded | AddLabel))
+                names.add((NODE, step.label))
+        elif ids is not None:
+            deletions.append((entity, ids))
+    for rule in root.schema.rules_on(names) if names else ():
+        members = labels[rule.entity, rule.label]
+        for entity, ids in deletions:  # what is deleted stays so, whatever was said afterwards
+            if entity == rule.entity:
+                _say(members, ids, False)
+        yield from _rows(root, rule, members, [values[rule.entity, k] for k in rule.properties])
 
 
-def _places(ids: IntArray, of: IntArray) -> tuple[IntArray | slice, BoolArray | slice]:
-    """The positions in ``ids`` of the elements of ``of``, and a mask of those that occur."""
-    if of is ids:  # most often: one operation, whose ids ascend
-        return _ALL, _ALL
-    places = np.minimum(np.searchsorted(ids, of), len(ids) - 1)
-    rows: BoolArray = ids[places] == of
-    return places[rows], rows
+def _say(said: dict[int, Any], ids: int | IntArray, value: Any) -> None:
+    """Enter a value for one or many entities, or a vector with a value for each."""
+    if not isinstance(ids, np.ndarray):
+        said[ids] = value
+        return
+    for start in range(0, len(ids), SLICE_KEYS):
+        stop = start + SLICE_KEYS
+        some = value.slice(start, stop).to_list() if isinstance(value, Vector) else repeat(value)
+        said.update(zip(ids[start:stop].tolist(), some, strict=False))
+
+
+def _rows(
+    root: IndexReads, rule: ConstraintInfo, members: dict[int, bool], values: list[dict[int, Any]]
+) -> Iterator[Rows]:
+    touched = members.copy()
+    for said in values:
+        touched.update(said)
+    all_ids = list(touched)
+    for start in range(0, len(all_ids), SLICE_KEYS):
+        ids = all_ids[start : start + SLICE_KEYS]
+        if len(ids) <= _FEW_ROWS:
+            ids = [one for one in ids if members.get(one, root.is_member(rule, one))]
+            stored: Any = zip(*[root.indexed_values(rule, one) for one in ids], strict=True)
+        else:
+            were_members = root.members(rule, np.array(ids)).tolist()
+            ids = [*compress(ids, map(members.get, ids, were_members))]
+            stored = map(Vector.to_list, root.values_of(rule, array := np.array(ids, np.int64)))
+        columns = [[*map(said.get, ids, old)] for said, old in zip(values, stored, strict=False)]
+        if len(ids) > _FEW_ROWS:
+            yield Rows(rule, array, [*map(Vector.from_values, columns)], touched)
+        elif ids:
+            yield Rows(rule, ids, columns, touched)

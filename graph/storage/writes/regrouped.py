@@ -13,14 +13,13 @@ The counters of the regrouped steps leave out values that were overwritten.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain
 from operator import attrgetter, itemgetter
 from typing import Any
 
 import numpy as np
 
-from rayft.graph.limits import ID_MAX
 from rayft.graph.storage.entity_changes import (
     EntityChange,
     LabelAdded,
@@ -46,7 +45,7 @@ from rayft.graph.storage.write_set import (
     names_in,
 )
 from rayft.graph.storage.writes.joined import JoinedRelationships, may_join
-from rayft.graph.values.vector import BoolArray, IntArray, Vector
+from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["CHANGES_MIN", "in_columns", "regrouped"]
 
@@ -62,14 +61,9 @@ _ID, _VALUE, _TYPE = map(attrgetter, ("id", "value", "type"))
 _SOURCE, _TARGET, _PROPERTIES = map(attrgetter, ("source", "target", "properties"))
 
 
-def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step] | None:
-    """Steps with the same outcome as checked changes, though they mention names in another order.
-
-    Returns None if a change needs an entity that is missing, or creates one that exists.
-    """
+def regrouped(root: IndexReads, changes: Sequence[EntityChange]) -> list[Step]:
+    """Steps with the outcome of checked changes, though they mention names in another order."""
     kinds = _by_kind(changes)
-    if not _references_hold(root, kinds):
-        return None
     labellings: list[Step] = []
     if kinds[LabelAdded] or kinds[LabelRemoved]:
         labellings = [c for c in changes if type(c) is LabelAdded or type(c) is LabelRemoved]
@@ -109,27 +103,6 @@ def _by_kind(changes: Iterable[Step]) -> dict[type, list[Any]]:
     for change in changes:
         kinds[type(change)].append(change)
     return kinds
-
-
-def _references_hold(root: IndexReads, kinds: dict[type, list[Any]]) -> bool:
-    links = kinds[NewRelationship]
-    of_nodes = chain(kinds[NodeValue], kinds[LabelAdded], kinds[LabelRemoved], kinds[NodeDeleted])
-    nodes = {*map(_ID, of_nodes), *map(_SOURCE, links), *map(_TARGET, links)}
-    relationships = {*map(_ID, kinds[RelationshipValue] + kinds[RelationshipDeleted])}
-    return _are_known(nodes, kinds[NewNode], root.nodes_alive, root.next_node_id) and _are_known(
-        relationships, links, root.relationships_alive, root.next_relationship_id
-    )
-
-
-def _are_known(
-    needed: set[int], creations: list[Any], exist: Callable[[IntArray], BoolArray], unused: int
-) -> bool:
-    """Whether the created ids are new, and the other ``needed`` ones exist."""
-    new = {*map(_ID, creations)}
-    if len(new) < len(creations) or min(new, default=0) < 0 or max(new, default=0) >= ID_MAX:
-        return False
-    ids = _array(new)
-    return not exist(ids[ids < unused]).any() and bool(exist(_array(needed - new)).all())
 
 
 def _node_creations(changes: list[NewNode], rows_min: int) -> Iterator[Step]:

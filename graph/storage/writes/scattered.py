@@ -62,4 +62,4 @@ def with_single_changes(write_set: WriteSet) -> WriteSet:
                 steps += split(step, ids)
                 continue
         steps.append(step)
-    return WriteSet(steps)
+    return WriteSet(steps, is_checked=write_set.is_checked)

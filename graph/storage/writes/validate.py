@@ -10,75 +10,190 @@ older root may fail here, because the entity is gone (``ConflictError``: retry) 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from itertools import product
+from typing import Any
 
 import numpy as np
+from msgspec import Struct
 
 from rayft.graph.errors import ConflictError, ConnectedNodeError, GraphError
 from rayft.graph.limits import ID_MAX
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.relationships import RelationshipTable
-from rayft.graph.storage.entity_changes import NodeDeleted, RelationshipDeleted
+from rayft.graph.storage.entity_changes import (
+    ENTITY_CHANGES,
+    NewNode,
+    NewRelationship,
+    NodeDeleted,
+    RelationshipDeleted,
+    RelationshipValue,
+)
 from rayft.graph.storage.reading.indexes import IndexReads
-from rayft.graph.storage.schema import NODE, RELATIONSHIP, Guarded
 from rayft.graph.storage.write_set import (
-    AddLabel,
     CreateNodes,
     CreateRelationships,
     DeleteNodes,
     DeleteRelationships,
     Operation,
-    RemoveLabel,
-    SetNodeProperty,
     SetRelationshipProperty,
     WriteSet,
 )
-from rayft.graph.storage.writes.constraints import check_required, check_unique
-from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.graph.storage.writes.constraints import Claims, check_constraints
+from rayft.graph.values.vector import IntArray
 
 __all__ = ["check_connected", "check_references", "dangling", "validate"]
 
-_DELETIONS = frozenset([DeleteNodes, DeleteRelationships, NodeDeleted, RelationshipDeleted])
-_MANY_OPERATIONS = 16
+_NODE_DELETIONS = frozenset([DeleteNodes, NodeDeleted])
+_DELETIONS = _NODE_DELETIONS | {DeleteRelationships, RelationshipDeleted}
+# Irregular data has an operation for each name. The ids of many are looked up together.
 _IDS_AT_ONCE_MAX = 1 << 18
-_NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
-def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> None:
+def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> Claims:
     """Raise ``ConflictError``, ``ConstraintError`` or ``GraphError`` if a write set is invalid.
 
-    ``partial``: as for ``Root.apply``.
+    ``partial`` is as for ``Root.apply``. Returns the unique keys that the write set takes.
     """
-    write_set = WriteSet([*write_set.operations])  # columns are made once for all checks
-    changed = _References(root, write_set).check(partial)
-    if root.schema.constraints and _concerned(root.schema.guarded, write_set):
-        check_unique(root, write_set, changed)
-        if not partial:
-            check_required(root, write_set)
+    steps = write_set.steps
+    check_references(root, steps)
+    if not (partial or _NODE_DELETIONS.isdisjoint(map(type, steps))):
+        connected = _connected(root, write_set)
+        if connected:
+            raise _still_connected(min(connected))
+    return check_constraints(root, steps, partial) if root.schema.constraints else ()
 
 
-def check_references(root: IndexReads, write_set: WriteSet) -> None:
-    """Raise ``GraphError`` if a write set needs a missing entity, or creates an existing one."""
-    _References(root, WriteSet([*write_set.operations])).check(partial=True)
-
-
-def _concerned(guarded: Guarded, write_set: WriteSet) -> bool:
-    """Whether a write set touches a label, type or key that some constraint is on."""
-    for op in write_set.operations:
-        if isinstance(op, CreateNodes):
-            found = any(label in guarded.labels for label in op.labels)
-        elif isinstance(op, CreateRelationships):
-            found = op.type in guarded.types
-        elif isinstance(op, SetNodeProperty):
-            found = op.key in guarded.keys
-        elif isinstance(op, SetRelationshipProperty):
-            found = op.key in guarded.relationship_keys
+def check_references(root: IndexReads, steps: Sequence[Any]) -> None:
+    """Raise ``GraphError`` if a step needs a missing entity, or creates an existing one."""
+    nodes, relationships = _Ids("node", root.alive), _Ids("relationship", root.table)
+    for step in steps:
+        kind = type(step)
+        if kind is NewNode:
+            nodes.create_one(step.id)
+        elif kind is NewRelationship:
+            relationships.create_one(step.id)
+            nodes.need_one(step.source)
+            nodes.need_one(step.target)
+        elif kind is RelationshipValue or kind is RelationshipDeleted:
+            relationships.need_one(step.id)
+        elif kind in ENTITY_CHANGES:
+            nodes.need_one(step.id)
+        elif kind is CreateNodes:
+            nodes.create(step.ids, root.next_node_id)
+        elif isinstance(step, CreateRelationships):
+            relationships.create(step.ids, root.next_relationship_id)
+            nodes.need(step.sources)
+            nodes.need(step.targets)
+        elif kind is SetRelationshipProperty or kind is DeleteRelationships:
+            relationships.need(step.ids)
         else:
-            found = isinstance(op, (AddLabel, RemoveLabel)) and op.label in guarded.labels
-        if found:
-            return True
-    return False
+            nodes.need(step.ids)
+    for ids in (nodes, relationships):
+        if ids.arrays or ids.needed:
+            ids.finish()
+
+
+class _Ids(Struct):
+    """The nodes, or the relationships, that exist for a step: stored or created before it."""
+
+    what: str
+    stored: Bitmap | RelationshipTable
+    singles: set[int] = set()  # created one by one
+    arrays: list[IntArray] = []  # created by operations
+    needed: list[IntArray] = []  # before anything was created, and not looked up yet
+    _needed_count: int = 0
+    _members: set[int] | None = None  # of the first ``_entered`` arrays
+    _entered: int = 0
+
+    def create_one(self, new: int) -> None:
+        if not 0 <= new < ID_MAX:
+            raise GraphError(f"{self.what} id {new} is not in 0 .. {ID_MAX - 1}")
+        if new in self.singles:
+            raise self._twice()
+        if new in self.stored:
+            raise GraphError(f"{self.what} {new} exists already; ids are never used twice")
+        self.singles.add(new)
+
+    def create(self, ids: IntArray, unused: int) -> None:
+        """``unused``: no id from this one on is stored."""
+        ascending = bool((ids[1:] > ids[:-1]).all())
+        ids = ids if ascending else np.sort(ids)
+        if ids.item(0) < 0 or ids.item(-1) >= ID_MAX:
+            raise GraphError(f"{self.what} ids must be in 0 .. {ID_MAX - 1}")
+        if ids.item(0) < unused:
+            for taken in ids[self.stored.mask(ids)][:1].tolist():
+                self.create_one(taken)
+        if not ascending and (ids[1:] == ids[:-1]).any():
+            raise self._twice()
+        self.arrays.append(ids)
+
+    def need_one(self, one: int) -> None:
+        if one not in self.singles and one not in self.stored:
+            self._need_created(np.array([one]))
+
+    def need(self, ids: IntArray) -> None:
+        if self.singles or self.arrays or self._needed_count + len(ids) > _IDS_AT_ONCE_MAX:
+            self._need_created(ids[~self.stored.mask(ids)])
+        else:
+            self.needed.append(ids)
+            self._needed_count += len(ids)
+
+    def _need_created(self, ids: IntArray) -> None:
+        for array in self.arrays[-4:]:  # most often: the whole range created just before
+            low, high = array.item(0), array.item(-1)
+            if len(ids) and high - low == len(array) - 1:
+                ids = ids[(ids < low) | (ids > high)]
+        if len(ids):
+            members = self._members = self._members or set()
+            for array in self.arrays[self._entered :]:
+                members.update(array.tolist())
+            self._entered = len(self.arrays)
+            for one in ids.tolist():
+                if one not in members and one not in self.singles:
+                    raise self._gone(one)
+
+    def finish(self) -> None:
+        if self.needed:
+            ids = np.concatenate(self.needed)
+            for gone in ids[~self.stored.mask(ids)][:1].tolist():
+                raise self._gone(gone)
+        if len(self.arrays) + bool(self.singles) > 1:
+            ids = np.concatenate([*self.arrays, np.fromiter(self.singles, np.int64)])
+            if len(distinct(ids)) != len(ids):
+                raise self._twice()
+
+    def _gone(self, one: int) -> ConflictError:
+        return ConflictError(f"{self.what} {one} does not exist any more; retry the transaction")
+
+    def _twice(self) -> GraphError:
+        return GraphError(f"a write set creates one {self.what} twice")
+
+
+def _connected(root: IndexReads, write_set: WriteSet) -> list[int]:
+    """The nodes that a write set deletes, and that keep a relationship, old or new."""
+    if (changes := write_set.entity_changes) is None:
+        operations = write_set.operations
+        nodes, gone = _ids_of(operations, DeleteNodes), _ids_of(operations, DeleteRelationships)
+        rows, relationships, _ = root.expand(nodes, "both", None)
+        ends = [nodes[rows[~among(relationships, gone)]]]
+        for op in operations:
+            if isinstance(op, CreateRelationships):
+                kept = ~among(op.ids, gone)
+                ends += op.sources[kept], op.targets[kept]
+        return [node for some in ends for node in distinct(some[among(some, nodes)]).tolist()]
+    deleted = {change.id for change in changes if type(change) is NodeDeleted}
+    removed = {change.id for change in changes if type(change) is RelationshipDeleted}
+    found: list[int] = []
+    for change in changes:
+        if type(change) is NewRelationship and change.id not in removed:
+            found += deleted & {change.source, change.target}
+    for node, side in product(deleted, root.topology.sides()):
+        attached = side.selected(root.table, None, node)[0]
+        if len(attached) > len(removed) or not removed.issuperset(attached):
+            found.append(node)
+    return found
 
 
 def _ids_of(
@@ -87,150 +202,6 @@ def _ids_of(
     """The ids of all operations of one kind, ascending, each once."""
     arrays = [op.ids for op in operations if isinstance(op, kind)]
     return distinct(np.concatenate(arrays)) if arrays else np.zeros(0, dtype=np.int64)
-
-
-class _Created:
-    """Ids that a write set has created so far.
-
-    Those that came one by one are kept as numbers: most write sets have no others.
-    """
-
-    def __init__(self, what: str) -> None:
-        self.what = what
-        self.singles: set[int] = set()
-        self.arrays: list[IntArray] = []
-        self._members: set[int] = set()
-        self._entered = 0  # arrays that are in ``_members``
-
-    def add(self, ids: IntArray) -> None:
-        if len(ids) > 1:
-            self.arrays.append(ids)
-            return
-        new = ids.item(0)
-        if new in self.singles:
-            raise self._twice()
-        self.singles.add(new)
-
-    def missing(self, ids: IntArray) -> int | None:
-        """One of ``ids`` that the write set has not created; None if it has created all."""
-        if len(ids) == 1 and ids.item(0) in self.singles:
-            return None
-        for array in self.arrays[-4:]:  # most often: the whole range created just before
-            low, high = array.item(0), array.item(-1)
-            if high - low == len(array) - 1:
-                ids = ids[(ids < low) | (ids > high)]
-                if not len(ids):
-                    return None
-        for array in self.arrays[self._entered :]:
-            self._members.update(array.tolist())
-        self._entered = len(self.arrays)
-        known = (self.singles, self._members)
-        return next((i for i in ids.tolist() if not any(i in ids_of for ids_of in known)), None)
-
-    def check_distinct(self) -> None:
-        if len(self.arrays) > 1 or (self.arrays and self.singles):
-            ids = np.concatenate([*self.arrays, np.array(sorted(self.singles), dtype=np.int64)])
-            if len(distinct(ids)) != len(ids):
-                raise self._twice()
-
-    def _twice(self) -> GraphError:
-        return GraphError(f"a write set creates one {self.what} twice")
-
-
-def _all_exist(parts: list[IntArray], exist: Callable[[IntArray], BoolArray]) -> bool:
-    """Whether all ids exist. False also for so many that they are better checked in parts."""
-    return sum(map(len, parts)) <= _IDS_AT_ONCE_MAX and bool(exist(np.concatenate(parts)).all())
-
-
-class _References:
-    """Checks that operations refer to existing entities and leave nothing dangling."""
-
-    def __init__(self, root: IndexReads, write_set: WriteSet) -> None:
-        self.root = root
-        self.operations = write_set.operations
-        self.nodes = _Created("node")
-        self.relationships = _Created("relationship")
-        self._has_nodes = self._has_relationships = False  # the root has all that are referred to
-
-    def check(self, partial: bool) -> set[str]:
-        """Run the checks, and return the kinds of entities that are changed or deleted."""
-        changed: set[str] = set()
-        deletes = False
-        self._know_all_at_once()
-        for op in self.operations:
-            if isinstance(op, CreateNodes):
-                check_new_ids(op.ids, self.root.alive, self.root.next_node_id, "node")
-                self.nodes.add(op.ids)
-            elif isinstance(op, CreateRelationships):
-                unused = self.root.next_relationship_id
-                check_new_ids(op.ids, self.root.table, unused, "relationship")
-                self._known_nodes(op.sources)
-                self._known_nodes(op.targets)
-                self.relationships.add(op.ids)
-            elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
-                changed.add(RELATIONSHIP)
-                self._known_relationships(op.ids)
-            elif isinstance(op, (SetNodeProperty, AddLabel, RemoveLabel, DeleteNodes)):
-                changed.add(NODE)
-                deletes = deletes or isinstance(op, DeleteNodes)
-                self._known_nodes(op.ids)
-        self.nodes.check_distinct()
-        self.relationships.check_distinct()
-        if deletes and not partial:
-            self._nothing_dangles()
-        return changed
-
-    def _know_all_at_once(self) -> None:
-        """Look up the ids of many operations together: irregular data has one for each name."""
-        if len(self.operations) < _MANY_OPERATIONS:
-            return
-        nodes, relationships = [_NO_IDS], [_NO_IDS]
-        for op in self.operations:
-            if isinstance(op, CreateRelationships):
-                nodes += op.sources, op.targets
-            elif isinstance(op, (SetRelationshipProperty, DeleteRelationships)):
-                relationships.append(op.ids)
-            elif isinstance(op, (SetNodeProperty, AddLabel, RemoveLabel, DeleteNodes)):
-                nodes.append(op.ids)
-        self._has_nodes = _all_exist(nodes, self.root.nodes_alive)
-        self._has_relationships = _all_exist(relationships, self.root.relationships_alive)
-
-    def _known_nodes(self, ids: IntArray) -> None:
-        if self._has_nodes:
-            return
-        if len(ids) == 1 and (ids.item(0) in self.root.alive or ids.item(0) in self.nodes.singles):
-            return
-        alive = self.root.nodes_alive(ids)
-        gone = None if alive.all() else self.nodes.missing(ids[~alive])
-        if gone is not None:
-            raise ConflictError(f"node {gone} does not exist any more; retry the transaction")
-
-    def _known_relationships(self, ids: IntArray) -> None:
-        if self._has_relationships:
-            return
-        alive = self.root.relationships_alive(ids)
-        gone = None if alive.all() else self.relationships.missing(ids[~alive])
-        if gone is not None:
-            raise ConflictError(
-                f"relationship {gone} does not exist any more; retry the transaction"
-            )
-
-    def _nothing_dangles(self) -> None:
-        """Raise an error if a deleted node keeps a relationship, old or new."""
-        nodes = _ids_of(self.operations, DeleteNodes)
-        gone = _ids_of(self.operations, DeleteRelationships)
-        for op in self.operations:
-            if isinstance(op, DeleteNodes):
-                rows, relationships, _ = self.root.expand(op.ids, "both", None)
-                left = ~among(relationships, gone)
-                if left.any():
-                    raise _still_connected(op.ids.item(rows[left].item(0)))
-            elif isinstance(op, CreateRelationships):
-                left = ~among(op.ids, gone)
-                for ends in (op.sources[left], op.targets[left]):
-                    hit = among(ends, nodes)
-                    if hit.any():
-                        raise _still_connected(ends[hit].item(0))
 
 
 def dangling(root: IndexReads, write_set: WriteSet) -> tuple[int, ...]:
@@ -254,31 +225,3 @@ def _still_connected(node: int) -> ConnectedNodeError:
         f"Cannot delete node<{node}>, because it still has relationships. To delete this node, "
         "you must first delete its relationships."
     )
-
-
-def _check_new_id(new: int, alive: bool, what: str) -> None:
-    """Raise ``GraphError`` unless one id can be given to something new."""
-    if not 0 <= new < ID_MAX:
-        raise GraphError(f"{what} id {new} is not in 0 .. {ID_MAX - 1}")
-    if alive:
-        raise GraphError(f"{what} {new} exists already; ids are never used twice")
-
-
-def check_new_ids(ids: IntArray, known: Bitmap | RelationshipTable, unused: int, what: str) -> None:
-    """Raise ``GraphError`` unless all ids of an operation can be given to something new.
-
-    ``unused``: no id from this one on is known.
-    """
-    if len(ids) == 1:
-        _check_new_id(ids.item(0), ids.item(0) in known, what)
-        return
-    ascending = (ids[1:] > ids[:-1]).all()
-    if ascending and unused <= ids.item(0) and ids.item(-1) < ID_MAX:
-        return
-    if int(ids.min()) < 0 or int(ids.max()) >= ID_MAX:
-        raise GraphError(f"{what} ids must be in 0 .. {ID_MAX - 1}")
-    alive = known.mask(ids)
-    if alive.any():
-        raise GraphError(f"{what} {ids[alive].item(0)} exists already; ids are never used twice")
-    if not ascending and len(distinct(ids)) != len(ids):
-        raise GraphError(f"an operation creates one {what} twice")

@@ -18,7 +18,7 @@ from typing import Any
 from rayft.actors.base import formats
 from rayft.actors.database.databases.directory import SYSTEM
 from rayft.actors.database.execution.context import RequestContext, client_metadata
-from rayft.actors.database.execution.database import READ_ONLY, Database
+from rayft.actors.database.execution.database import READ_ONLY
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Begin, ChangeLog
@@ -27,14 +27,14 @@ from rayft.bolt.records import decode_parameters
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.library.procedures.cdc_procedures import identifier
 from rayft.graph.storage.capture.change_capture import captured
-from rayft.graph.storage.cdc.change_log import OFF, LogSettings
+from rayft.graph.storage.cdc.change_log import LogSettings
 from rayft.graph.storage.cdc.change_metadata import ChangeMetadata
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.temporal.values import date_time_of
 
-__all__ = ["ChangeStream"]
+__all__ = ["ChangeStream", "check_not_following", "write_sets_of"]
 
 # Write sets with their bytes, in the order in which they are applied.
 WriteSets = list[tuple[WriteSet, bytes]]
@@ -43,17 +43,12 @@ _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 
 
 class ChangeStream:
-    """Captures changes, and reads followed ones. For the state machine's thread."""
+    """Captures changes, in the state machine's thread."""
 
     def __init__(self, replica: Replica, executor: Executor, server_id: int) -> None:
         self._replica = replica
         self._executor = executor
         self._server_id = server_id
-
-    @staticmethod
-    def captures(database: Database) -> bool:
-        """Whether change data capture is on, so that each write must run by itself."""
-        return database.head.changes.mode != OFF
 
     def capture(self, before: Root, write_set: WriteSet, author: RequestContext) -> None:
         """Add the before-images and the metadata of a transaction or a merge to a write set."""
@@ -78,65 +73,64 @@ class ChangeStream:
         )
         write_set.capture = captured(before, write_set, metadata.values())
 
-    @staticmethod
-    def check_writable(database: Database) -> None:
-        """Raise ``GraphError`` if a database follows another one, and so takes no writes."""
-        source = database.head.changes.following
-        if source:
-            raise GraphError(
-                f"This database follows the one at {source}, and takes no other writes. Write "
-                "there; or end the following with 'rayft follow --take-over'. Nothing was "
-                "done.",
-                code=READ_ONLY,
-            )
 
-    # ----------------------------------------------------------------- requests
-
-    def write_sets_of(self, context: RequestContext) -> WriteSets:
-        """The write sets that a ``ChangeLog`` request asks for. Raises ``GraphError``."""
-        wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
-        database = context.database
-        if "records" in wanted:
-            database.check_writable()
-            return self._follow(database, str(wanted["from"]), list(wanted["records"]))
-        if database.record is SYSTEM or wanted.get("source"):
-            database.check_writable()
-        log = database.head.changes
-        if "source" not in wanted:
-            self.check_writable(database)
-        settings = LogSettings(
-            str(wanted.get("mode", log.mode)),
-            str(wanted.get("source", log.following)),
-            int(wanted["branch"]),  # a timeline, under the key that the last release sends
+def check_not_following(root: Root) -> None:
+    """Raise ``GraphError`` if a database follows another one, and so takes no writes."""
+    source = root.changes.following
+    if source:
+        raise GraphError(
+            f"This database follows the one at {source}, and takes no other writes. Write "
+            "there; or end the following with 'rayft follow --take-over'. Nothing was "
+            "done.",
+            code=READ_ONLY,
         )
-        if settings.following and settings.following != log.following:
-            database.check_without_branches("follow another database")
-            self._check_empty(database.head, bool(wanted.get("replace")))
-        write_set = WriteSet(log_settings=settings.encode())
-        return [(write_set, encode(write_set))]
 
-    @staticmethod
-    def _check_empty(root: Root, replace: bool) -> None:
-        if root.node_count and not replace:
-            raise GraphError(
-                f"This database has {root.node_count} nodes, which would be replaced by those of "
-                "the database to follow. To allow that, use --replace. Nothing was done.",
-                code=_ARGUMENT_ERROR,
-            )
 
-    @staticmethod
-    def _follow(database: Database, since: str, records: list[Any]) -> WriteSets:
-        """Decode the followed database's transactions, which must come right after ``since``."""
-        head, found = database.head, []
-        if not head.changes.following or identifier(head, head.changes.next - 1) != since:
-            raise GraphError(
-                "These changes do not come next here: they were applied before, or this database "
-                "does not follow another one. Nothing was done.",
-                code=_ARGUMENT_ERROR,
-            )
-        for record in records:
-            write_set = decode(record) if isinstance(record, bytes) else WriteSet()
-            if not write_set.capture or write_set.log_settings:
-                raise CorruptionError("this is no transaction of a change log")
-            found.append((write_set, record))
-        return found
+def write_sets_of(context: RequestContext, root: Root) -> WriteSets:
+    """The write sets that a ``ChangeLog`` request asks for. Raises ``GraphError``."""
+    wanted = decode_parameters(context.request_as(ChangeLog).change, DIALECTS[0])
+    database = context.database
+    if "records" in wanted:
+        database.check_writable()
+        return _follow(root, str(wanted["from"]), list(wanted["records"]))
+    if database.record is SYSTEM or wanted.get("source"):
+        database.check_writable()
+    log = root.changes
+    if "source" not in wanted:
+        check_not_following(root)
+    settings = LogSettings(
+        str(wanted.get("mode", log.mode)),
+        str(wanted.get("source", log.following)),
+        int(wanted["branch"]),  # a timeline, under the key that the last release sends
+    )
+    if settings.following and settings.following != log.following:
+        database.check_without_branches("follow another database")
+        _check_empty(root, bool(wanted.get("replace")))
+    write_set = WriteSet(log_settings=settings.encode())
+    return [(write_set, encode(write_set))]
+
+
+def _check_empty(root: Root, replace: bool) -> None:
+    if root.node_count and not replace:
+        raise GraphError(
+            f"This database has {root.node_count} nodes, which would be replaced by those of "
+            "the database to follow. To allow that, use --replace. Nothing was done.",
+            code=_ARGUMENT_ERROR,
+        )
+
+
+def _follow(head: Root, since: str, records: list[Any]) -> WriteSets:
+    """Decode the followed database's transactions, which must come right after ``since``."""
+    found = []
+    if not head.changes.following or identifier(head, head.changes.next - 1) != since:
+        raise GraphError(
+            "These changes do not come next here: they were applied before, or this database "
+            "does not follow another one. Nothing was done.",
+            code=_ARGUMENT_ERROR,
+        )
+    for record in records:
+        write_set = decode(record) if isinstance(record, bytes) else WriteSet()
+        if not write_set.capture or write_set.log_settings:
+            raise CorruptionError("this is no transaction of a change log")
+        found.append((write_set, record))
+    return found

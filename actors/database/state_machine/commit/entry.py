@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import starmap
 
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.database import Database
@@ -14,7 +15,6 @@ from rayft.actors.database.execution.scheduler import Replies
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine import log_commands
-from rayft.actors.database.state_machine.commit.pipeline import Part
 from rayft.actors.database.state_machine.commit.staging import Staging
 from rayft.actors.database.state_machine.log_commands import Named, TransactionId
 
@@ -42,15 +42,26 @@ class DraftEntry:
     at_once: Replies = field(default_factory=list)  # that do not depend on the entry
     afterwards: list[Task] = field(default_factory=list)  # to call when the entry is proposed
     ids: list[TransactionId] = field(default_factory=list)
-    written: dict[Database, list[Part]] = field(default_factory=dict)
+    written: dict[Database, list[bytes]] = field(default_factory=dict)
     keys: dict[bytes, bool] = field(default_factory=dict)  # settled here: committed, or never
 
     def encode(self, staging: Staging) -> bytes:
-        keys = [Named(key, committed) for key, committed in self.keys.items()]
-        encoded = [part.encoded for parts in self.written.values() for part in parts]
-        numbers = [db.record.number for db, parts in self.written.items() for _ in parts]
+        keys = [*starmap(Named, self.keys.items())]
+        encoded: list[bytes] = []
+        numbers: list[int] = []
+        for database, write_sets in self.written.items():
+            encoded += write_sets
+            numbers += [database.record.number] * len(write_sets)
         staged = bool(encoded) and staging.has_whole(encoded[0])
         return log_commands.encode_transactions(self.ids, encoded, keys, numbers, staged=staged)
+
+    def withdraw(self, context: RequestContext, error: Exception) -> None:
+        """Let a transaction fail that has succeeded so far."""
+        self.answers = [answer for answer in self.answers if answer[0] is not context]
+        self.ids.remove(transaction_id(context))
+        if context.transaction is not None:
+            self.keys.pop(context.database.scoped(context.transaction.idempotency_key), None)
+        self.fail(context, error)
 
     def fail(self, context: RequestContext, error: BaseException) -> None:
         """Report an error with the entry, because what has caused it may not be committed yet."""

@@ -13,6 +13,7 @@ from rayft.actors.database.execution.results import reply_without_rows
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Begin, Settle
 from rayft.actors.database.state_machine.commit.entry import DraftEntry, done
+from rayft.actors.database.state_machine.commit.pipeline import Pipeline
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.errors import GraphError
 
@@ -23,13 +24,15 @@ __all__ = ["NEVER", "is_repeated", "settle"]
 NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
 
 
-def is_repeated(context: RequestContext, key: bytes, replica: Replica, entry: DraftEntry) -> bool:
+def is_repeated(
+    context: RequestContext, key: bytes, replica: Replica, entry: DraftEntry, pipeline: Pipeline
+) -> bool:
     """Answer a transaction whose idempotency key is used already, and return whether it is.
 
     Raises ``GraphError`` if the key was declared "not committed".
     """
     scoped = context.database.scoped(key)
-    committed = _outcome(scoped, replica, entry)
+    committed = _outcome(scoped, replica, entry, pipeline)
     if committed is None:
         return False
     if not committed:
@@ -49,7 +52,9 @@ def is_repeated(context: RequestContext, key: bytes, replica: Replica, entry: Dr
     return True
 
 
-def settle(context: RequestContext, replica: Replica, entry: DraftEntry) -> None:
+def settle(
+    context: RequestContext, replica: Replica, entry: DraftEntry, pipeline: Pipeline
+) -> None:
     """Answer whether an idempotency key was committed. An unused key is ruled out for good."""
     request = context.request_as(Settle)
     key, table = context.database.scoped(request.idempotency_key), replica.outcomes.names
@@ -57,7 +62,7 @@ def settle(context: RequestContext, replica: Replica, entry: DraftEntry) -> None
         status = Status.DONE if found[1] else Status.ABSENT
         entry.at_once.append((context, context.reply(status, found[0])))
         return
-    committed = _outcome(key, replica, entry)
+    committed = _outcome(key, replica, entry, pipeline)
     if committed is None and table.may_be_forgotten(request.since):
         entry.at_once.append((context, context.reply(Status.FORGOTTEN)))
         return
@@ -66,6 +71,8 @@ def settle(context: RequestContext, replica: Replica, entry: DraftEntry) -> None
     entry.answers.append(done(context, Status.DONE if committed else Status.ABSENT))
 
 
-def _outcome(key: bytes, replica: Replica, entry: DraftEntry) -> bool | None:
+def _outcome(key: bytes, replica: Replica, entry: DraftEntry, pipeline: Pipeline) -> bool | None:
+    if key in entry.keys:
+        pipeline.newest()  # a write can be withdrawn until it is applied
     outcome = replica.key_outcome(key)
     return entry.keys.get(key) if outcome is None else outcome

@@ -1,6 +1,6 @@
 """Makes a ``Write`` of each kind of request, and an answer or a wait of what the pipeline says.
 
-Nothing here changes the head, except through ``Pipeline.commit``.
+Nothing here changes a graph that others have.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from itertools import groupby
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
@@ -16,10 +17,10 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import failure, transaction_gone
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.projections import changes_only_catalog
-from rayft.actors.database.execution.scheduler import Overran
+from rayft.actors.database.execution.scheduler import Overran, Trial
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Settle
-from rayft.actors.database.state_machine.commit.cdc import ChangeStream
+from rayft.actors.database.state_machine.commit.cdc import check_not_following, write_sets_of
 from rayft.actors.database.state_machine.commit.entry import DraftEntry, done
 from rayft.actors.database.state_machine.commit.idempotency import is_repeated, settle
 from rayft.actors.database.state_machine.commit.long_writes import (
@@ -27,8 +28,9 @@ from rayft.actors.database.state_machine.commit.long_writes import (
     LongWrites,
     moves_to_head,
 )
-from rayft.actors.database.state_machine.commit.pipeline import Held, Locked, Part, Pipeline, Write
-from rayft.actors.database.state_machine.commit.triggers import TriggerFailed, defers_checks
+from rayft.actors.database.state_machine.commit.pipeline import Held, Locked, Pipeline
+from rayft.actors.database.state_machine.commit.triggers import Supervision, TriggerFailed
+from rayft.actors.database.state_machine.commit.write import Part, Write
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.engine import Result
 from rayft.graph.errors import (
@@ -38,6 +40,8 @@ from rayft.graph.errors import (
     GraphError,
     RequiredPropertyError,
 )
+from rayft.graph.shared_runs import SHARED_REQUESTS_MIN
+from rayft.graph.storage.cdc.change_log import OFF
 
 __all__ = ["Intake"]
 
@@ -56,7 +60,6 @@ class Intake:
     entry: DraftEntry
     replica: Replica
     executor: Executor
-    changes: ChangeStream
     long_writes: LongWrites
     resubmit: Callable[[RequestContext], None]
     _statements: list[RequestContext] = field(default_factory=list)  # autocommit, yet to be run
@@ -70,7 +73,9 @@ class Intake:
                 self._add(context, finished if finished and finished.context is context else None)
             except GraphError as error:
                 self.entry.at_once.append((context, failure(context.request, error)))
-        self._run_statements()
+        if self._statements:
+            self._run_statements()
+        self.pipeline.finish()
         locks = self.pipeline.database.locks
         for context in contexts:
             transaction = context.transaction
@@ -89,28 +94,30 @@ class Intake:
         ):
             self._run_statements()  # what comes now may depend on their outcome
         if type(request) is Settle:  # it is answered on a full disk, too, since it is small
-            settle(context, self.replica, self.entry)
+            settle(context, self.replica, self.entry, self.pipeline)
             return
         if type(request) is ChangeLog:
             self._change_log(context)
             return
         assert transaction is not None, "all other writes belong to one"
         transaction.check_not_aborted()
-        if key and is_repeated(context, key, self.replica, self.entry):
+        if key and is_repeated(context, key, self.replica, self.entry, self.pipeline):
             return
-        if not (database.is_available and changes_only_catalog(context)):
+        base = self.pipeline.base
+        is_refused = base.changes.following or not database.takes_writes
+        if is_refused and not (database.is_available and changes_only_catalog(context)):
             database.check_writable()
-            self.changes.check_writable(database)
+            check_not_following(base)
         long_writes = self.long_writes
         if context.trigger:
-            self._work_off(context, transaction, finished)
+            self._work_off(context, finished)
         elif not transaction.autocommit:
             if finished is None and long_writes.is_long_commit(transaction):
                 long_writes.add(context)
             else:
                 self._commit(context, transaction, finished)
         elif finished is not None:
-            self._finish_statement(finished)
+            self._run_statement(context, finished)
         elif long_writes.expects_long(context):
             long_writes.add(context)
         else:
@@ -119,65 +126,75 @@ class Intake:
     # ----------------------------------------------------------------- autocommit statements
 
     def _run_statements(self) -> None:
-        """Run the statements that have gathered: together, or one by one if that is undone."""
+        """Run the statements that have gathered. Many in a row with one plan may share a run."""
         contexts, self._statements = self._statements, []
-        database = self.pipeline.database
-        if len(contexts) > 1 and not (
-            self.changes.captures(database) or database.head.triggers.active
-        ):
-            try:
-                self._run(contexts)
-            except Exception:  # noqa: S110  # the statement that has caused it meets it again
-                pass
-            else:
-                return
+        is_few = len(contexts) < SHARED_REQUESTS_MIN
+        for _, alike in groupby(contexts, type if is_few else self._share_key):
+            group = list(alike)
+            if len(group) < SHARED_REQUESTS_MIN or not self._share_run(group):
+                for context in group:
+                    self._run_statement(context, None)
+
+    def _share_key(self, context: RequestContext) -> object:
+        prepared, transaction = context.prepared, context.transaction
+        assert prepared is not None and transaction is not None, "the dispatcher has prepared it"
+        may_share = prepared.batchable and not self.executor.restrictions(transaction)
+        return prepared.plan_key if may_share else context
+
+    def _share_run(self, contexts: list[RequestContext]) -> bool:
+        """Returns False, with nothing done, if the statements must run one by one."""
+        base, clock = self.pipeline.base, self.executor.runtime.clock
+        if base.changes.mode != OFF or base.triggers.active:
+            return False
+        started = clock()
+        try:
+            write = self.long_writes.runner.share(contexts, self.pipeline.newest())
+            if write is not None:
+                self._enter_statements(contexts, write, clock() - started)
+        except Exception:  # the statement that has caused it meets it again
+            return False
+        return write is not None
+
+    def _run_statement(self, context: RequestContext, finished: LongWrite | None) -> None:
+        clock = self.executor.runtime.clock
+        try:
+            if finished is None:
+                started, write = clock(), self._try(context)
+                self._enter_statements([context], write, clock() - started)
+            elif self._take_over(finished, None):
+                self._succeed(context, finished.finished.write.results[0])
+        except Locked as locked:
+            self._locked[context] = locked.keys
+        except Held:
+            self.long_writes.hold(context)
+        except Overran:
+            self.long_writes.add(context)
+        except Exception as error:
+            self._fail(context, error)
+
+    def _try(self, context: RequestContext) -> Write:
+        """Run a statement or a firing on the newest graph. Raises ``Overran`` if it takes long."""
+        start, transaction = self.pipeline.newest(), context.transaction
+        assert transaction is not None, "all writes of clients belong to one"
+        transaction.on(Event.RUN)
+        with Trial(self.executor.runtime, [transaction]) as trial:
+            supervision = Supervision(trial.stops, trial.before_rows)
+            return self.long_writes.runner.run(context, start, supervision)
+
+    def _enter_statements(
+        self, contexts: list[RequestContext], write: Write, seconds: float
+    ) -> None:
+        write.waits_for_long_writes = write.waits_for_locks = True
         for context in contexts:
-            try:
-                self._run([context])
-            except Locked as locked:
-                self._locked[context] = locked.keys
-            except Held:
-                self.long_writes.hold(context)
-            except Overran:
-                self.long_writes.add(context)
-            except Exception as error:
-                self._fail(context, error)
+            context.run_seconds += seconds / len(contexts)
+            if context.transaction is not None and context.transaction.has_outside_effects:
+                write.waits_for_locks = False  # after a wait it would run again
+        self.pipeline.commit(write)
+        for context, result in zip(contexts, write.results, strict=True):
+            self._succeed(context, result)
 
-    def _run(self, contexts: list[RequestContext]) -> None:
-        database = self.pipeline.database
-        results: list[Result | GraphError | None] = []  # None for one that takes long
-        triggers = database.head.triggers
-
-        def execute(write: Write) -> None:
-            goes_on = defers_checks(triggers, database.head)
-            outcome, overran = self.executor.run_on_head(contexts, goes_on=goes_on)
-            for context, result in zip(contexts, outcome.results, strict=True):
-                if context.transaction in overran and not isinstance(result, GraphError):
-                    raise Overran  # a procedure has caught the error that was to stop it
-                results.append(None if context.transaction in overran else result)
-                if context.transaction is not None and context.transaction.has_outside_effects:
-                    write.waits_for_locks = False  # after a wait it would run again
-            write.parts = [Part.of(write_set, database.view()) for _, write_set in outcome.writes]
-            write.applied = outcome.root
-            if len(contexts) > 1 and outcome.root.triggers is not triggers:
-                raise Held  # they run one by one, so that a new trigger fires for the later ones
-
-        self.pipeline.commit(
-            Write(
-                contexts[0],
-                execute=execute,
-                waits_for_long_writes=True,
-                waits_for_locks=True,
-                fires_triggers=True,
-            )
-        )
-        for context, result in zip(contexts, results, strict=True):
-            if result is None:
-                self.long_writes.add(context)
-            elif isinstance(result, GraphError):
-                self.entry.fail(context, result)
-            else:
-                self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
+    def _succeed(self, context: RequestContext, result: Result) -> None:
+        self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
 
     def _change_locks(self, context: RequestContext, transaction: OpenTransaction) -> None:
         """Let a statement wait for the locks that it has met, or release those of its last wait."""
@@ -191,33 +208,19 @@ class Intake:
 
     # ----------------------------------------------------------------- long writes
 
-    def _finish_statement(self, write: LongWrite) -> None:
-        context, result = write.context, write.finished.result
-        try:
-            if self._take_over(write, None):
-                assert result is not None, "it has no error"
-                self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
-        except Exception as error:
-            self._fail(context, error)
-
-    def _take_over(self, write: LongWrite, snapshot: int | None) -> bool:
+    def _take_over(self, long_write: LongWrite, snapshot: int | None) -> bool:
         """Hand in a long write, or raise its error. Returns False if it is to run again."""
-        attempt = write.finished
-        if attempt.error is not None and snapshot is None:
+        attempt = long_write.finished
+        write, has_schema = attempt.write, attempt.part.write_set.has_schema
+        write.snapshot = snapshot
+        if attempt.error is not None:
+            self.pipeline.check_conflicts(write)  # one may be the cause, and is reported instead
             raise attempt.error
-        if attempt.write_set.empty and attempt.error is None:
-            return True
-        root = attempt.in_place_of(self.pipeline.database.head)
-        is_schema = attempt.error is None and attempt.write_set.has_schema
-        if root is None and is_schema and write.attempts < SCHEMA_ATTEMPTS_MAX:
-            self.long_writes.add(write.context, write.attempts)
+        write.applied = attempt.in_place_of(self.pipeline.newest())
+        if write.applied is None and has_schema and long_write.attempts < SCHEMA_ATTEMPTS_MAX:
+            self.long_writes.add(long_write.context, long_write.attempts)
             return False
-        part = Part(attempt.write_set, attempt.keys, attempt.unique, attempt.encoded)
-        # A conflict may be the cause of the error, and is then reported in its place.
-        fail = None if attempt.error is None else partial(_raise, attempt.error)
-        self.pipeline.commit(
-            Write(write.context, [part], root, fail, snapshot, own_keys=attempt.own_keys)
-        )
+        self.pipeline.commit(write)
         return True
 
     # ----------------------------------------------------------------- explicit transactions
@@ -227,12 +230,13 @@ class Intake:
     ) -> None:
         assert transaction.view is not None, "it has begun"
         version = transaction.view.version
-        has_moved = moves_to_head(transaction) and context.database.conflicts.reaches(version)
         try:
             if finished is None:
                 self.pipeline.commit(self._write_of(context, transaction))
-            elif not self._take_over(finished, None if has_moved else version):
-                return
+            else:
+                moved = moves_to_head(transaction) and context.database.conflicts.reaches(version)
+                if not self._take_over(finished, None if moved else version):
+                    return
         except Held:
             self.long_writes.hold(context)
         except Overran:
@@ -248,7 +252,7 @@ class Intake:
             self.entry.succeed(done(context))
 
     def _write_of(self, context: RequestContext, transaction: OpenTransaction) -> Write:
-        """What a transaction hands in. A serializable one moves to the head first."""
+        """A transaction's write with its triggers. A serializable one moves to the newest graph."""
         database, recording, view = context.database, transaction.recording, transaction.view
         if recording is None or view is None:  # another thread has closed it just now
             raise transaction_gone()
@@ -256,12 +260,17 @@ class Intake:
         if recording.serializable and database.conflicts.reaches(view.version):
             snapshot = None
             if self.pipeline.entered or view.version != database.version:
-                recording.move_to(database.head.fork())
+                recording.move_to(self.pipeline.newest().fork())
         write_set = recording.work.write_set
         parts = () if write_set.empty else (Part(write_set, *recording.written.joined()),)
-        return Write(
-            context, parts, snapshot=snapshot, waits_for_long_writes=True, fires_triggers=True
-        )
+        write = Write(context, parts, snapshot=snapshot, waits_for_long_writes=True)
+        if parts and self.pipeline.base.triggers.active:
+            self.pipeline.check_conflicts(write)
+            start = self.pipeline.newest()
+            with Trial(self.executor.runtime, [transaction]) as trial:
+                supervision = Supervision(trial.stops, trial.before_rows)
+                self.long_writes.runner.fire(write, start, supervision)
+        return write
 
     def _overtaken(
         self, context: RequestContext, transaction: OpenTransaction, error: GraphError
@@ -287,29 +296,19 @@ class Intake:
 
     # ----------------------------------------------------------------- triggers
 
-    def _work_off(
-        self, context: RequestContext, transaction: OpenTransaction, finished: LongWrite | None
-    ) -> None:
+    def _work_off(self, context: RequestContext, finished: LongWrite | None) -> None:
         """Run the due firings of a trigger's backlog, each as a transaction of its own."""
-        database, firer, clock = (
-            context.database,
-            self.long_writes.firer,
-            self.executor.runtime.clock,
-        )
-
-        def execute(write: Write) -> None:
-            with firer.on_head(transaction) as supervision:
-                write_set = firer.run_backlog(context, database.head, supervision)
-            write.parts, write.applied = [Part.of(write_set, database.view())], database.head
-
-        has_begun = False
+        pipeline, firer = self.pipeline, self.long_writes.runner.firer
+        clock, has_begun = self.executor.runtime.clock, False
         end = self._backlogs_end = self._backlogs_end or clock() + limits.TRIGGER_BATCH_SECONDS
-        while finished is not None or (firer.is_due(context) and not (has_begun and clock() > end)):
+        while finished is not None or (
+            firer.is_due(context, pipeline.base) and not (has_begun and clock() > end)
+        ):
             try:
                 if finished is None:
-                    self.pipeline.commit(
-                        Write(context, execute=execute, waits_for_long_writes=True)
-                    )
+                    write = self._try(context)
+                    write.waits_for_long_writes = True
+                    pipeline.commit(write)
                 else:
                     self._take_over(finished, None)
             except (Held, Overran) as wait:
@@ -318,12 +317,12 @@ class Intake:
                 (self.long_writes.hold if type(wait) is Held else self.long_writes.add)(context)
                 return
             except Exception as error:
-                if not self._note_failure(context, firer.backlog_failure(context, error)):
+                failed = firer.backlog_failure(context, pipeline.base, error)
+                if not self._note_failure(context, failed):
                     self.entry.fail(context, error)
                     return
             has_begun, finished = True, None
-        result = Result((), iter(()), "w", None)
-        self.entry.succeed((context, partial(self.executor.answer_write, context, result)))
+        self._succeed(context, Result((), iter(()), "w", None))
 
     def _fail(self, context: RequestContext, error: Exception) -> None:
         self._note_failure(context, error)
@@ -333,7 +332,8 @@ class Intake:
         """Enter a trigger's failure for SHOW TRIGGERS. Returns whether a firing was given up."""
         if not isinstance(error, TriggerFailed):
             return False
-        if not self.long_writes.firer.note_failure(context.database, error):
+        firer = self.long_writes.runner.firer
+        if not firer.note_failure(context.database, self.pipeline.base, error):
             return False
         with suppress(GraphError):  # such as on a full disk
             self.pipeline.commit(Write(context, [Part(error.record, set(), set())]))
@@ -343,18 +343,15 @@ class Intake:
     # ----------------------------------------------------------------- the change log
 
     def _change_log(self, context: RequestContext) -> None:
-        database = context.database
+        ids = context.database.ids
         try:
-            found = self.changes.write_sets_of(context)
-            parts = [Part.of(write_set, database.head, encoded) for write_set, encoded in found]
-            self.pipeline.commit(Write(None, parts))
+            root = self.pipeline.newest()
+            found = write_sets_of(context, root)
+            self.pipeline.commit(Write(None, [Part.of(each, root, data) for each, data in found]))
+            root = self.pipeline.newest()
         except Exception as error:
             self.entry.fail(context, error)
             return
-        assert database.ids is not None, "only a leader writes"
-        database.ids.skip_to(database.head.next_node_id, database.head.next_relationship_id)
+        assert ids is not None, "only a leader writes"
+        ids.skip_to(root.next_node_id, root.next_relationship_id)
         self.entry.succeed(done(context))
-
-
-def _raise(error: Exception, _: Write) -> None:
-    raise error

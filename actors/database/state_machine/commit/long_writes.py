@@ -1,7 +1,7 @@
 """Writes that take long, and so run beside the others instead of in front of them.
 
-Writes are executed one after the other on the head. One that outlasts its trial there
-(``execution/scheduler.py``) is undone, and becomes a *long write*. So do a change of the schema of
+Writes run one after the other in the state machine's thread. One that outlasts its trial there
+(``execution/scheduler.py``) is dropped, and becomes a *long write*. So do a change of the schema of
 a large graph, and a COMMIT that is large or has slow triggers. A long write runs in a query thread,
 on a fork of the head:
 
@@ -33,13 +33,9 @@ from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import timed_out
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.stages import Event
-from rayft.actors.database.state_machine.commit.triggers import (
-    Firer,
-    Supervision,
-    defers_checks,
-    with_added_keys,
-)
-from rayft.graph.engine import Result, run_batch
+from rayft.actors.database.state_machine.commit.runs import Runner, applied
+from rayft.actors.database.state_machine.commit.triggers import Supervision
+from rayft.actors.database.state_machine.commit.write import Part, Write
 from rayft.graph.errors import GraphError
 from rayft.graph.gds.writing import is_blind, without_deleted_nodes
 from rayft.graph.read_set import ReadSet, read_set_of
@@ -48,7 +44,6 @@ from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.storage.writes.compaction import compact
-from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
 
 __all__ = ["Attempt", "LongWrite", "LongWrites", "moves_to_head"]
 
@@ -73,15 +68,14 @@ class Attempt:
     finished: bool = False
     has_had_turn: bool = False  # in the writer, after it has finished
     error: Exception | None = None
-    result: Result | None = None  # of an autocommit statement
-    write_set: WriteSet = field(default_factory=WriteSet)
+    write: Write = field(default_factory=lambda: Write(None))
     work: float = 0.0  # of applying the write set
-    encoded: bytes = b""
-    keys: ConflictKeys = field(default_factory=set)
-    unique: ConflictKeys = field(default_factory=set)
-    own_keys: ConflictKeys | None = None  # ``keys`` without those of its triggers
     fork: WriteFork | None = None
     disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
+
+    @property
+    def part(self) -> Part:
+        return self.write.parts[0] if self.write.parts else Part(WriteSet(), set(), set())
 
     def catch_up(self) -> None:
         """Apply the missed writes to the fork, unless the write set itself is less work."""
@@ -93,9 +87,10 @@ class Attempt:
 
     def leave_out_deleted(self, head: Root) -> None:
         """Take the nodes that were deleted meanwhile out of an algorithm's result."""
-        remaining = without_deleted_nodes(self.write_set, head)
-        if remaining is not self.write_set:
-            self.write_set, self.encoded, self.fork = remaining, b"", None
+        part = self.part
+        if (remaining := without_deleted_nodes(part.write_set, head)) is not part.write_set:
+            part.write_set, part.encoded, self.fork = remaining, b"", None
+            self.write.parts = () if remaining.empty else (part,)
 
     def in_place_of(self, head: Root) -> Root | None:
         """Return a root that is ``head`` with this write, or None if the caller must apply it."""
@@ -132,10 +127,10 @@ class LongWrites:
     It belongs to the state machine's thread, in which ``submit`` runs a task.
     """
 
-    def __init__(self, executor: Executor, submit: Callable[[Task], None], firer: Firer) -> None:
+    def __init__(self, executor: Executor, submit: Callable[[Task], None], runner: Runner) -> None:
         self._executor = executor
         self._submit = submit
-        self.firer = firer
+        self.runner = runner
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
         self.processor_seconds = 0.0  # of all that have run without an error
@@ -237,7 +232,7 @@ class LongWrites:
                 attempt = write.attempt = Attempt(database.head.fork(), database.version)
                 write.attempts += 1
                 if attempt.start.triggers.by_name:
-                    write.read_set = self.firer.read_set(
+                    write.read_set = self.runner.firer.read_set(
                         write.context, _own_read_set(write.context)
                     )
                 write.transaction.on(Event.RUN)
@@ -250,14 +245,15 @@ class LongWrites:
         runtime = self._executor.runtime
         started, cpu = runtime.clock(), runtime.thread_time()
         try:
-            root = self._execute_with_triggers(write, attempt)
-            if not attempt.write_set.empty:
-                attempt.encoded = encode(attempt.write_set)
-                attempt.work = inf if attempt.write_set.has_schema else _work(attempt.write_set)
+            self._execute(write, attempt)
+            for part in attempt.write.parts:
+                root, attempt.write.applied = applied(attempt.write, attempt.start), None
+                part.encoded = encode(part.write_set)
+                attempt.work = inf if part.write_set.has_schema else _work(part.write_set)
                 # The head is not compacted meanwhile, and the next long write may begin at once.
                 if write.context.database.gains_by_compacting(root):
                     compact(root)
-                attempt.fork = WriteFork(root, attempt.write_set)
+                attempt.fork = WriteFork(root, part.write_set)
             for _ in range(CATCH_UP_ROUNDS):
                 attempt.catch_up()
         except GraphError as error:
@@ -267,59 +263,25 @@ class LongWrites:
         context.run_seconds += runtime.clock() - started
         self._submit(partial(self._finished, context, attempt, runtime.thread_time() - cpu))
 
-    def _execute_with_triggers(self, write: LongWrite, attempt: Attempt) -> Root:
-        context, start = write.context, attempt.start
+    def _execute(self, write: LongWrite, attempt: Attempt) -> None:
+        context, transaction, start = write.context, write.transaction, attempt.start
         supervision = Supervision(partial(_is_to_stop, write, attempt))
-        if moves_to_head(write.transaction):
-            supervision = supervision._replace(seconds=limits.SERIAL_TRIGGER_SECONDS_MAX)
-        if context.trigger:
-            root, own = start.fork(), attempt.write_set
-            attempt.write_set = self.firer.run_backlog(context, root, supervision)
-        else:
-            root, own = self._execute(write, attempt), attempt.write_set
-            if not start.triggers.active:
-                return root
-            attempt.write_set = self.firer.fire(
-                context, start.triggers, start, root, own, supervision
-            )
-        attempt.own_keys, keys = attempt.keys, (attempt.keys, attempt.unique)
-        attempt.keys, attempt.unique = with_added_keys(keys, own, attempt.write_set, start)
-        return root
-
-    def _execute(self, write: LongWrite, attempt: Attempt) -> Root:
-        context, transaction, executor = write.context, write.transaction, self._executor
-        root, recording, view = attempt.start.fork(), transaction.recording, transaction.view
-        defers = defers_checks(root.triggers, root)
-        if context.prepared is None:
-            transaction.check_not_aborted()
-            assert recording is not None, "a transaction is aborted before it is closed"
-            with transaction.mutex:  # an attempt that was given up may not have ended yet
-                is_overtaken = view is None or view.version != attempt.version
-                if moves_to_head(transaction) and (is_overtaken or not recording.obstacle):
-                    recording.move_to(root.fork())
-                attempt.write_set = without_deleted_nodes(recording.work.write_set, root)
-                attempt.keys, attempt.unique = recording.written.joined()
-            root.apply(attempt.write_set, partial=defers)
-            return root
-        query_limits = executor.limits_of(transaction, partial(_is_to_stop, write, attempt))
-        outcome = run_batch(
-            executor.binder.engine(context.database.record),
-            root,
-            context.database.ids,
-            [(context.prepared, context.parameters)],
-            limits=query_limits,
-            partial=defers,
-            **executor.runtime.surroundings(),
-        )
-        (result,) = outcome.results
-        if isinstance(result, GraphError):
-            raise result
-        attempt.result = result
-        if outcome.writes:
-            ((_, attempt.write_set),) = outcome.writes
-            attempt.keys = conflict_keys(attempt.write_set)
-            attempt.unique = unique_keys(attempt.start, attempt.write_set)
-        return outcome.root
+        if context.prepared is not None:
+            attempt.write = self.runner.run(context, start, supervision)
+            return
+        recording, view = transaction.recording, transaction.view
+        transaction.check_not_aborted()
+        assert recording is not None, "a transaction is aborted before it is closed"
+        with transaction.mutex:  # an attempt that was given up may not have ended yet
+            if moves_to_head(transaction):
+                supervision = supervision._replace(seconds=limits.SERIAL_TRIGGER_SECONDS_MAX)
+                if view is None or view.version != attempt.version or not recording.obstacle:
+                    recording.move_to(start)
+            write_set = without_deleted_nodes(recording.work.write_set, start)
+            if not write_set.empty:
+                attempt.write = Write(context, [Part(write_set, *recording.written.joined())])
+        if start.triggers.active:
+            self.runner.fire(attempt.write, start, supervision)
 
     def _finished(self, context: RequestContext, attempt: Attempt, seconds: float) -> None:
         attempt.finished = True
@@ -338,7 +300,7 @@ class LongWrites:
             others = self.of(write.context.database)
             older = others[: others.index(write)]
             if attempt.error is not None or not any(self._waits(attempt, older)):
-                if is_blind(attempt.write_set) and write.context.database.is_available:
+                if is_blind(attempt.part.write_set) and write.context.database.is_available:
                     attempt.leave_out_deleted(write.context.database.head)
                 return write
         return None
@@ -349,7 +311,7 @@ class LongWrites:
         for write in older:
             if write.attempt is not None:
                 if write.attempt not in attempt.disturbs:
-                    attempt.disturbs[write.attempt] = write.is_disturbed_by(attempt.write_set)
+                    attempt.disturbs[write.attempt] = write.is_disturbed_by(attempt.part.write_set)
                 yield attempt.disturbs[write.attempt]
 
     def take_overdue(self, now: float) -> list[tuple[RequestContext, GraphError]]:

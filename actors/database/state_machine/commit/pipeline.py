@@ -1,23 +1,21 @@
-"""The one way in which a write changes the head of a database on the leader.
+"""Judges the writes of one log entry, and then gives a database on the leader its next head.
 
 A statement, a transaction, a long write, a merge and the changes of a followed database all hand in
-a ``Write``. ``Pipeline.commit`` takes it through the same steps, and keeps these invariants:
+a ``Write``. The pipeline keeps these invariants:
 
-1. The head equals the committed view, plus the proposed entries, plus ``Pipeline.entered``. So a
-   follower that applies the log arrives at the same graph, with the same change log.
-2. A write is entered whole or not at all. Whatever a step raises, there is one undo.
-3. Whatever could refuse a write is asked here. Followers refuse nothing.
-4. The keys of an entered write are in the conflict log before anybody else can lock them, and every
+1. The head changes only in ``finish``, which the caller follows with the entry's proposal. So the
+   head equals the committed view plus the proposed entries, and nothing is ever undone here.
+2. Whatever could refuse a write is asked before the write is *entered*. Followers refuse nothing.
+3. The keys of an entered write are in the conflict log before anybody else can lock them, and every
    long write has either noted it or begins again.
 
-The caller must propose what was entered, as one entry, before the head changes in any other way.
+Small write sets are only validated. They wait as the bytes of the log, and are applied together by
+the code that followers use. Any other write comes with a fork that has it, or gets one here.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-
-from msgspec import Struct
+from typing import cast
 
 from rayft.actors.base import formats, limits
 from rayft.actors.database.databases.quota import check_names
@@ -26,65 +24,26 @@ from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.state_machine.commit.cdc import ChangeStream
+from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
-from rayft.actors.database.state_machine.commit.triggers import (
-    defers_checks,
-    needs_earlier_graph,
-    with_added_keys,
-)
-from rayft.actors.database.state_machine.replica import Replica
+from rayft.actors.database.state_machine.commit.write import Write
+from rayft.actors.database.state_machine.gathered import apply_logged
 from rayft.actors.database.state_machine.room_watch import RoomWatch
-from rayft.graph.errors import LimitError
+from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.library.triggers.statements import body_of
-from rayft.graph.privileges import Restrictions
 from rayft.graph.restricted.view import restricted
+from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.triggers import NO_TRIGGERS, Alter, Define, Triggers
+from rayft.graph.storage.triggers import Alter, Define
 from rayft.graph.storage.ttl import writes_schedule
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
-from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
-from rayft.graph.storage.writes.growth import catalog_bytes
-from rayft.graph.storage.writes.packed_changes import pack
+from rayft.graph.storage.writes.apply import names_are_known
+from rayft.graph.storage.writes.constraints import Claims
+from rayft.graph.storage.writes.packed_changes import is_packed, pack
+from rayft.graph.storage.writes.validate import validate
 
-__all__ = ["HeadLost", "Held", "Locked", "Part", "Pipeline", "Write", "check_size"]
-
-
-class Part(Struct):
-    """A write set with its conflict keys, its unique keys, and its bytes if they are known."""
-
-    write_set: WriteSet
-    entities: ConflictKeys
-    unique: ConflictKeys
-    encoded: bytes = b""
-
-    @staticmethod
-    def of(write_set: WriteSet, before: Root, encoded: bytes = b"") -> Part:
-        return Part(write_set, conflict_keys(write_set), unique_keys(before, write_set), encoded)
-
-
-class Write(Struct):
-    """What is handed in: write sets that are committed together, and how they have come about."""
-
-    # Whom captured changes name; None for write sets that go into the change log as they are.
-    author: RequestContext | None
-    parts: Sequence[Part] = ()
-    # The head with the parts applied and checked, if somebody has that already.
-    applied: Root | None = None
-    # Runs statements on the head itself, and sets ``parts`` and ``applied``.
-    execute: Callable[[Write], None] | None = None
-    # The version on which the parts were made, unless they are known to be right for the head.
-    snapshot: int | None = None
-    # The author's rights, unless the parts were made through a view that has checked them.
-    restrictions: Restrictions | None = None
-    # Otherwise, the long writes that it disturbs begin again.
-    waits_for_long_writes: bool = False
-    # Otherwise, the transactions that hold locks on its keys find a conflict at their COMMIT.
-    waits_for_locks: bool = False
-    # It is one transaction of its author, whose triggers have yet to fire.
-    fires_triggers: bool = False
-    # The keys that count for conflicts with ``snapshot``, if its triggers have added others.
-    own_keys: ConflictKeys | None = None
+__all__ = ["BatchLost", "Held", "Locked", "Pipeline", "check_size"]
 
 
 class Held(Exception):  # no error: the write is handed in again
@@ -98,149 +57,199 @@ class Locked(Exception):  # likewise
         self.keys = keys
 
 
+class BatchLost(BaseException):
+    """A batch's graph cannot be made again. Nothing catches this: the server restarts."""
+
+
 class Pipeline:
     """Takes the writes of one log entry to one database, in the state machine's thread."""
 
     def __init__(
         self,
         database: Database,
-        replica: Replica,
+        entry: DraftEntry,
+        format: int,
         changes: ChangeStream,
         room: RoomWatch,
         long_writes: LongWrites,
     ) -> None:
         self.database = database
-        self.entered: list[Part] = []
-        self._replica = replica
+        self.entered = entry.written.setdefault(database, [])  # the write sets for the log
+        # The head, or a fork with the entered writes that are not ``_unapplied``. Those change no
+        # schema, trigger, name or setting, so this root answers for the newest graph on all that.
+        self.base = database.head
+        self._unapplied: list[RequestContext] = []  # the authors of the last ``entered``
+        self._claimed: set[bytes] = set()  # the unique keys that the unapplied writes take
+        self._entry = entry
+        self._format = format
         self._changes = changes
         self._room = room
         self._long_writes = long_writes
-        # A fork of the head with the first ``_saved`` parts; None for the last proposed root. One
-        # before each write would make each write copy its chunks.
-        self._savepoint: Root | None = None
-        self._saved = 0
+
+    def newest(self) -> Root:
+        """The graph with all entered writes. It must not be changed, and lasts until the next."""
+        if self._unapplied:
+            authors, self._unapplied, self._claimed = self._unapplied, [], set()
+            if self.base is self.database.head:
+                self.base = self.base.fork()
+            try:
+                apply_logged(self.base, self.entered[-len(authors) :])
+            except Exception:
+                self._drop_unappliable(authors)
+        return self.base
+
+    def _drop_unappliable(self, authors: list[RequestContext]) -> None:
+        """Make the graph anew without those of the last writes that meet damage or a defect.
+
+        Nothing has read their changes yet, and they do not depend on one another.
+        """
+        entered, last = self.entered, self.entered[-len(authors) :]
+        del entered[-len(authors) :]
+        self._long_writes.restart(self.database)  # they have noted all of them
+        try:
+            apply_logged(base := self.database.head.fork(), entered)
+        except Exception as error:
+            raise BatchLost(f"a write to '{self.database.name}' has failed half-way") from error
+        for author, encoded in zip(authors, last, strict=True):
+            try:
+                apply_logged(fork := base.fork(), [encoded])
+            except Exception as error:
+                self._entry.withdraw(author, error)
+            else:
+                base = fork
+                entered.append(encoded)
+        self.base = base
+
+    def finish(self) -> None:
+        """Make the newest graph the head."""
+        self.database.head = self.newest()
 
     def commit(self, write: Write) -> None:
         """Enter a write, or raise ``GraphError``, or what says to wait, and change nothing."""
-        self._check_conflicts(write)
-        names_bytes = self.database.record.memory_bytes_max and catalog_bytes(self.database.head)
-        is_large = write.applied is not None and write.execute is None
-        triggers = self.database.head.triggers if write.fires_triggers else NO_TRIGGERS
-        try:
-            before = self._execute(write, triggers)
-            self._fire_triggers(write, triggers, before)
+        if not write.parts:
+            return
+        database, long_writes = self.database, self._long_writes
+        if write.snapshot is not None:
+            self.check_conflicts(write)
+        if long_writes.writes and write.waits_for_long_writes:
             self._check_long_writes(write)
+        measures = database.record.memory_bytes_max > 0 and not self._surely_fits(write)
+        root = self._prepare(write, needs_root=measures)
+        if root is None:
+            claims = self._validate(write)
+        elif database.record.memory_bytes_max:
+            self._check_quota(write, root, measures=measures)
+        if long_writes.writes and not write.waits_for_long_writes:
             for part in write.parts:
-                self._capture(write, part, before)
-                self._encode(write, part)
-                self._admit(part)
-                self._apply(write, part)
-            self._check_quota(write, names_bytes)
-            self._publish_keys(write)
-            self._tell_long_writes(write)
-        except BaseException:
-            self._undo()
-            raise
-        self.entered += write.parts
-        for part in write.parts if triggers.active or write.own_keys is not None else ():
-            self._long_writes.firer.note_given_up(self.database, part.write_set)
-        if is_large:  # too much to apply again
-            self._save()
+                long_writes.restart(database, part.write_set)
+        self._publish_keys(write)
+        for part in write.parts:  # nothing fails from here on
+            self.entered.append(part.encoded)
+            if long_writes.writes:
+                long_writes.note(database, part.write_set, len(part.encoded))
+        if root is None:
+            self._unapplied.append(cast(RequestContext, write.author))
+            self._claimed.update(*claims)
+        else:
+            self.base = root
+        if write.own_keys is not None:
+            long_writes.runner.firer.note_given_up(database, write.parts[0].write_set)
 
     # ----------------------------------------------------------------- the steps, in their order
 
-    def _check_conflicts(self, write: Write) -> None:
-        if write.snapshot is not None:
-            for part in write.parts:
-                keys = part.entities if write.own_keys is None else write.own_keys
-                if self.database.conflicts.conflict(write.snapshot, keys):
-                    raise write_conflict()
-
-    def _execute(self, write: Write, triggers: Triggers) -> Root | None:
-        """Run a write's statements. Return the graph before it, if a later step needs that."""
-        head = self.database.head
-        captures = write.author is not None and self._changes.captures(self.database)
-        is_needed = captures or (triggers.active and needs_earlier_graph(triggers, head))
-        before = head if is_needed else None
-        if write.execute is not None or triggers.active:
-            before = before and before.fork()
-        if write.execute is not None:
-            write.execute(write)
-            # Also without parts: a statement that has failed half-way has spoilt the old root.
-            self.database.head = write.applied or head
-            assert before is None or len(write.parts) <= 1, "such statements run one by one"
-        elif captures and len(write.parts) > 1:
-            write.applied = None  # each part needs the state before it
-        return before
-
-    def _fire_triggers(self, write: Write, triggers: Triggers, before: Root | None) -> None:
-        """Apply a transaction's one part, and add to it what ``triggers`` do."""
-        database, author, firer = self.database, write.author, self._long_writes.firer
-        for part in write.parts if triggers.active else ():
-            assert author is not None and author.transaction is not None, "it is a transaction"
-            own, head = part.write_set, database.head
-            if write.applied is None:
-                head.apply(own, partial=defers_checks(triggers, head))
-                write.applied = head
-            with firer.on_head(author.transaction) as supervision:
-                part.write_set = firer.fire(author, triggers, before, head, own, supervision)
-            keys = part.entities, part.unique
-            part.entities, part.unique = with_added_keys(keys, own, part.write_set, database.view())
+    def check_conflicts(self, write: Write) -> None:
+        """Raise ``ConflictError`` if a write's entities were written since its snapshot."""
+        snapshot = write.snapshot
+        for part in write.parts:
+            keys = part.entities if write.own_keys is None else write.own_keys
+            if snapshot is not None and self.database.conflicts.conflict(snapshot, keys):
+                raise write_conflict()
 
     def _check_long_writes(self, write: Write) -> None:
-        if write.waits_for_long_writes and self._long_writes.writes:
-            for part in write.parts:
-                if self._long_writes.are_disturbed_by(self.database, part.write_set):
-                    raise Held
+        for part in write.parts:
+            if self._long_writes.are_disturbed_by(self.database, part.write_set):
+                raise Held
 
-    def _capture(self, write: Write, part: Part, before: Root | None) -> None:
-        if before is not None and write.author and self._changes.captures(self.database):
-            self._changes.capture(before, part.write_set, write.author)
-            part.encoded = b""
+    def _surely_fits(self, write: Write) -> bool:
+        write_sets = [part.write_set for part in write.parts]
+        return self.database.surely_fits(write.applied or self.base, write_sets)
 
-    def _encode(self, write: Write, part: Part) -> None:
-        if self._replica.format < formats.TIME_TO_LIVE and writes_schedule(part.write_set):
-            formats.require(formats.TIME_TO_LIVE, self._replica.format, "Time to live")
-        if part.write_set.triggers:
-            self._check_format(part.write_set)
-        if not part.encoded and self._replica.format >= formats.PACKED_WRITE_SETS:
-            part.encoded = pack(part.write_set) or b""
-        part.encoded = part.encoded or encode(part.write_set)
-        if part is write.parts[-1]:
-            check_size(sum([len(each.encoded) for each in write.parts]))
+    def _prepare(self, write: Write, *, needs_root: bool) -> Root | None:
+        """Capture, encode and admit each part. Return a fork that has them, unless they can wait.
+
+        Memory is asked for before a part is applied here, because the values of a refused write
+        would stay in heaps that roots share. A write that comes with a fork has asked as it ran.
+        """
+        author = write.author if self.base.changes.mode != OFF else None
+        # The capture of each part needs the state before it.
+        given = None if author and len(write.parts) > 1 else write.applied
+        fork, size = None, 0
+        for part in write.parts:
+            write_set = part.write_set
+            if author is not None:
+                self._changes.capture(fork or self.newest(), write_set, author)
+                part.encoded = b""
+            if self._format < formats.NEWEST:
+                self._check_format(write_set)
+            if not part.encoded:
+                packed = self._format >= formats.PACKED_WRITE_SETS and pack(write_set)
+                part.encoded = packed or encode(write_set)
+            check_size(size := size + len(part.encoded))
+            self._room.admit(self.database, write_set, len(part.encoded))
+            if given is None:
+                if not needs_root and self._can_wait(write):
+                    return None
+                fork = fork or self.newest().fork()
+                restricted(fork, write.restrictions, writes=True).apply(write_set)
+            root: Root = given or fork  # type: ignore[assignment]  # one of them is set
+            root.changes = root.changes.applied(write_set, part.encoded)
+        return root
+
+    def _can_wait(self, write: Write) -> bool:
+        """Whether a write is a transaction's, and changes only single entities by known names."""
+        if write.author is None or write.author.transaction is None:
+            return False
+        write_set = write.parts[0].write_set
+        is_plain = is_packed(write.parts[0].encoded) and not write_set.triggers
+        return is_plain and names_are_known(self.base, write_set.steps)
 
     def _check_format(self, write_set: WriteSet) -> None:
-        in_force = self._replica.format
-        formats.require(formats.TRIGGERS, in_force, "Triggers")
+        in_force = self._format
+        if in_force < formats.TIME_TO_LIVE and writes_schedule(write_set):
+            formats.require(formats.TIME_TO_LIVE, in_force, "Time to live")
+        if in_force < formats.NESTED_PROPERTIES and write_set.holds_nested():
+            formats.require(formats.NESTED_PROPERTIES, in_force, "Nested values")
         for change in write_set.triggers if in_force < formats.KEPT_TRIGGER_RUNS else ():
+            formats.require(formats.TRIGGERS, in_force, "Triggers")
             if type(change) is Alter:
                 formats.require(formats.KEPT_TRIGGER_RUNS, in_force, "ALTER TRIGGER")
             elif type(change) is Define and body_of(change.definition).uses_metadata:
                 formats.require(formats.KEPT_TRIGGER_RUNS, in_force, "A trigger with metadata")
 
-    def _admit(self, part: Part) -> None:
-        """Refuse a part for which the servers have no room, or which not all of them can read."""
-        self._room.admit(self.database, part.write_set, len(part.encoded))
-        if self._replica.format < formats.NESTED_PROPERTIES and part.write_set.holds_nested():
-            formats.require(formats.NESTED_PROPERTIES, self._replica.format, "Nested values")
+    def _validate(self, write: Write) -> Claims:
+        """Check a small write's entities and constraints, and return the unique keys that it takes.
 
-    def _apply(self, write: Write, part: Part) -> None:
-        """Change the graph, which checks rights and constraints, and its change log."""
-        head = self.database.head
-        if write.applied is not None:
-            head = self.database.head = write.applied
-        elif write.restrictions is None:
-            head.apply(part.write_set)
-        else:
-            restricted(head, write.restrictions, writes=True).apply(part.write_set)
-        head.changes = head.changes.applied(part.write_set, part.encoded)
+        A write without a conflict touches no entity of the unapplied ones. So only a unique key can
+        make it invalid after them, if it is valid without them.
+        """
+        write_set = write.parts[0].write_set
+        if self._unapplied and write.snapshot is not None:
+            try:
+                claims = validate(self.base, write_set, False)
+            except GraphError:  # they may have freed a key
+                pass
+            else:
+                if all(map(self._claimed.isdisjoint, claims)):
+                    return claims
+        return validate(self.newest(), write_set, False)
 
-    def _check_quota(self, write: Write, names_bytes: int) -> None:
-        database = self.database
+    def _check_quota(self, write: Write, root: Root, *, measures: bool) -> None:
+        write_sets = [part.write_set for part in write.parts]
         # A standby must take what its source has admitted, whose estimate may differ.
-        if not database.head.changes.following or any(p.write_set.projections for p in write.parts):
-            database.check_size(database.head, [part.write_set for part in write.parts])
-            check_names(database.record, database.head, names_bytes)
+        if not root.changes.following or any(each.projections for each in write_sets):
+            if measures:
+                self.database.check_size(root, write_sets)
+            check_names(self.database.record, self.base, root)
 
     def _publish_keys(self, write: Write) -> None:
         database, locks = self.database, self.database.locks
@@ -251,41 +260,8 @@ class Pipeline:
                     raise Locked(keys)
             for part in write.parts:
                 database.conflicts.record(database.version + 1, part.entities)
-                database.unique_keys.record(database.version + 1, part.unique)
-
-    def _tell_long_writes(self, write: Write) -> None:
-        database, long_writes = self.database, self._long_writes
-        try:
-            for part in write.parts if long_writes.writes else ():
-                if not write.waits_for_long_writes:
-                    long_writes.restart(database, part.write_set)
-                long_writes.note(database, part.write_set, len(part.encoded))
-        except BaseException:
-            long_writes.restart(database)  # some may have noted what is now undone
-            raise
-
-    # ----------------------------------------------------------------- the undo
-
-    def _undo(self) -> None:
-        """Make the head what it was after the last write that was entered."""
-        database = self.database
-        try:
-            if self._savepoint is None:
-                self._replica.reset_head(database)
-            else:
-                database.head = self._savepoint
-            for part in self.entered[self._saved :]:
-                database.apply(part.write_set, part.encoded)
-            self._save()
-        except Exception as error:
-            raise HeadLost(f"a write to '{database.name}' could not be undone") from error
-
-    def _save(self) -> None:
-        self._savepoint, self._saved = self.database.head.fork(), len(self.entered)
-
-
-class HeadLost(BaseException):
-    """The head no longer equals the log. Nothing catches this: the server restarts from its log."""
+                if len(part.unique):
+                    database.unique_keys.record(database.version + 1, part.unique)
 
 
 def check_size(size: int) -> None:

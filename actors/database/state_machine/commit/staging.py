@@ -63,14 +63,14 @@ class Staging:
         self._offset = 0
 
     def begin(self, attempt: Attempt) -> None:
-        self.attempt, self._encoded, self._offset = attempt, attempt.encoded, 0
+        self.attempt, self._encoded, self._offset = attempt, attempt.part.encoded, 0
 
     def end(self) -> None:
         self.attempt, self._encoded, self._offset = None, b"", 0
 
     def lacks_parts_of(self, attempt: Attempt) -> bool:
         """Whether the attempt's write set is being staged, and a part is still to be proposed."""
-        return attempt.encoded is self._encoded and self._offset < len(self._encoded)
+        return attempt.part.encoded is self._encoded and self._offset < len(self._encoded)
 
     def next_part(self) -> StagedPart:
         """The part to propose now."""

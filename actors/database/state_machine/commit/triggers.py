@@ -1,6 +1,6 @@
 """Runs triggers on the leader: in a transaction's own write, or for a firing of a backlog.
 
-``Firer.fire`` follows a transaction's statements on the same root. It runs the triggers before the
+``Firer.fire`` follows a transaction's statements on a fork. It runs the triggers before the
 commit, and adds their writes to the transaction's write set. For each trigger after the commit it
 adds a firing to that write set. ``Firer.run_backlog`` later runs the oldest firing of a trigger,
 and returns its writes together with the firing's removal. Followers only apply write sets.
@@ -10,7 +10,7 @@ backlog. So no trigger fires a trigger.
 
 What constraints require of an entity is checked after the triggers, which may supply it.
 
-Both methods run on the head under a ``Trial``, or else in the thread of a long write.
+``runs.py`` calls both methods, under a ``Trial`` or in the thread of a long write.
 """
 
 from __future__ import annotations
@@ -28,10 +28,8 @@ from rayft.actors.database.execution.context import OpenTransaction, RequestCont
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.failures import for_client
-from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.projections import caller_of
-from rayft.actors.database.execution.scheduler import Overran, Trial
 from rayft.actors.database.execution.state_parts import pending_bytes
 from rayft.actors.database.rpc.requests import Begin, Request
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
@@ -40,31 +38,21 @@ from rayft.graph.cypher.runtime.budget import TIMED_OUT, Budget, Caller, QueryLi
 from rayft.graph.engine import Transaction
 from rayft.graph.errors import CorruptionError, GraphError, LimitError, RequiredPropertyError
 from rayft.graph.library.triggers.events import (
-    CREATE,
     METADATA,
     Events,
     decode_events,
     encode_events,
     events_of,
-    has_notes,
 )
 from rayft.graph.library.triggers.statements import body_of
 from rayft.graph.read_set import ReadSet, read_set_of
 from rayft.graph.restricted.view import restricted, stored_root
 from rayft.graph.storage.store import Root
-from rayft.graph.storage.triggers import Dequeue, Drop, Enqueue, Fail, Firing, Trigger, Triggers
+from rayft.graph.storage.triggers import Dequeue, Drop, Enqueue, Fail, Firing, Trigger
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
 from rayft.graph.storage.writes.validate import check_connected
 
-__all__ = [
-    "Firer",
-    "Supervision",
-    "TriggerFailed",
-    "defers_checks",
-    "needs_earlier_graph",
-    "with_added_keys",
-]
+__all__ = ["Firer", "Supervision", "TriggerFailed", "defers_checks"]
 
 HOOK_FAILED: Final = "Neo.ClientError.Transaction.TransactionHookFailed"
 # How ``apoc.util.validate`` begins the text that a trigger's author has chosen for its users.
@@ -111,27 +99,11 @@ class _Fired(NamedTuple):
     absence: GraphError | None = None
 
 
-def needs_earlier_graph(triggers: Triggers, before: Root) -> bool:
-    """Whether ``Firer.fire`` needs the graph before the write. Keeping it makes a write copy."""
-    return any(one.definition.event != CREATE for one in triggers.active) or has_notes(before)
-
-
-def defers_checks(triggers: Triggers, root: Root) -> bool:
+def defers_checks(root: Root) -> bool:
     """Whether a transaction must be applied as ``partial``, which ``Firer.fire`` then checks."""
     return root.schema.has_required and any(
-        not trigger.definition.after_commit for trigger in triggers.active
+        not trigger.definition.after_commit for trigger in root.triggers.active
     )
-
-
-def with_added_keys(
-    keys: tuple[ConflictKeys, ConflictKeys], own: WriteSet, whole: WriteSet, before: Root
-) -> tuple[ConflictKeys, ConflictKeys]:
-    """The conflict keys and unique keys of ``whole``. ``keys`` are those of its beginning."""
-    if len(whole.steps) == len(own.steps):
-        return keys
-    added = WriteSet(whole.steps[len(own.steps) :], whole.merged[len(own.merged) :])
-    entities = KeySet(keys[0], conflict_keys(added))
-    return entities.joined(), KeySet(keys[1], unique_keys(before, added)).joined()
 
 
 class Firer:
@@ -144,41 +116,27 @@ class Firer:
         self.failures = 0  # since the server started; the state machine's thread counts them
         self._failed_at: dict[Database, float] = {}  # where ``status`` shows a failure
 
-    @contextmanager
-    def on_head(self, transaction: OpenTransaction) -> Iterator[Supervision]:
-        """Supervise triggers in the state machine's thread. Raises ``Overran`` for slow ones."""
-        trial = Trial(self._executor.runtime, [transaction])
-        trial.begin(transaction)
-        try:
-            yield Supervision(trial.stops_one, trial.before_rows)
-        except GraphError:
-            if not trial.overran:
-                raise
-        if trial.overran:
-            raise Overran
-
     # ----------------------------------------------------------------- a transaction's triggers
 
     def fire(
         self,
         context: RequestContext,
-        triggers: Triggers,
-        before: Root | None,
+        before: Root,
         root: Root,
         write_set: WriteSet,
         supervision: Supervision,
     ) -> WriteSet:
-        """Fire ``triggers`` for a write set that has made ``root`` of ``before``.
+        """Fire the triggers of ``before`` for a write set that has made ``root`` of it.
 
         Changes ``root``, and returns the write set with those changes; the same object if there are
         none. After a ``GraphError``, the root must be dropped.
         """
         fired: list[_Fired] = []
-        defers = defers_checks(triggers, root) and not write_set.has_schema
+        defers = defers_checks(before) and not write_set.has_schema
         if defers:
             check_connected(root)
         dropped = [change.name for change in write_set.triggers if type(change) is Drop]
-        for trigger in triggers.active if write_set.steps else ():
+        for trigger in before.triggers.active if write_set.steps else ():
             present = root.triggers.by_name.get(trigger.name)
             if present is None or trigger.name in dropped or present.paused:
                 continue  # the transaction itself has ended it
@@ -224,7 +182,7 @@ class Firer:
         self,
         context: RequestContext,
         trigger: Trigger,
-        before: Root | None,
+        before: Root,
         root: Root,
         write_set: WriteSet,
         supervision: Supervision,
@@ -242,7 +200,7 @@ class Firer:
         hidden = query_limits.restrictions
         events = events_of(
             write_set.steps,
-            before and restricted(before, hidden, writes=False),
+            restricted(before, hidden, writes=False),
             restricted(root, hidden, writes=False),
             body.watches,
             Budget(query_limits),
@@ -303,11 +261,10 @@ class Firer:
     # ----------------------------------------------------------------- a backlog
 
     @staticmethod
-    def is_due(context: RequestContext) -> bool:
-        """Whether the head has a firing for a request's trigger, whose transaction is committed."""
-        database = context.database
+    def is_due(context: RequestContext, newest: Root) -> bool:
+        """Whether ``newest`` has a committed firing for a request's trigger."""
         own, committed = (
-            root.triggers.by_name.get(context.trigger) for root in (database.head, database.view())
+            root.triggers.by_name.get(context.trigger) for root in (newest, context.database.view())
         )
         if own is None or committed is None or not own.backlog:
             return False
@@ -413,9 +370,9 @@ class Firer:
         except Exception as error:
             raise self._failure(context, trigger, error) from None
 
-    def backlog_failure(self, context: RequestContext, error: Exception) -> Exception:
+    def backlog_failure(self, context: RequestContext, newest: Root, error: Exception) -> Exception:
         """What an error means for a firing. If there is no room for its writes, it stays."""
-        trigger = context.database.head.triggers.by_name.get(context.trigger)
+        trigger = newest.triggers.by_name.get(context.trigger)
         if trigger is None or isinstance(error, TriggerFailed):
             return error
         return self._failure(context, trigger, error, may_pass=True)
@@ -445,13 +402,13 @@ class Firer:
         message = f"The trigger `{trigger.name}` has failed, so nothing was done. {reason}"
         return TriggerFailed(message, error.code if passes else HOOK_FAILED, record, stall)
 
-    def note_failure(self, database: Database, failed: TriggerFailed) -> bool:
+    def note_failure(self, database: Database, newest: Root, failed: TriggerFailed) -> bool:
         """Count a failure, in the state machine's thread. Returns whether it is to be recorded.
 
         A run that waits is tried again and again, and is recorded only when its error changes.
         """
         fail = failed.record.triggers[0]
-        trigger = database.head.triggers.by_name.get(fail.name)
+        trigger = newest.triggers.by_name.get(fail.name)
         assert isinstance(fail, Fail), "``_failure`` has made it"
         if trigger is not None and failed.stall in (Cause.NO_USER, Cause.NO_ROOM):
             other = Cause.NO_ROOM if failed.stall is Cause.NO_USER else Cause.NO_USER

@@ -36,9 +36,11 @@ from rayft.actors.database.state_machine.commit.cdc import ChangeStream
 from rayft.actors.database.state_machine.commit.entry import Answer, DraftEntry
 from rayft.actors.database.state_machine.commit.intake import Intake
 from rayft.actors.database.state_machine.commit.long_writes import Attempt, LongWrite, LongWrites
-from rayft.actors.database.state_machine.commit.pipeline import Pipeline, Write, check_size
+from rayft.actors.database.state_machine.commit.pipeline import Pipeline, check_size
+from rayft.actors.database.state_machine.commit.runs import Runner
 from rayft.actors.database.state_machine.commit.staging import Staging
 from rayft.actors.database.state_machine.commit.triggers import Firer
+from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.state_machine.events import Proposal
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.log_commands import StagedPart
@@ -49,6 +51,7 @@ from rayft.graph.errors import (
     CorruptionError,
     GraphError,
 )
+from rayft.graph.storage.cdc.change_log import OFF
 
 __all__ = ["Writer"]
 
@@ -68,9 +71,8 @@ class Writer:
         self._mutex = threading.Lock()
         self.waiting: deque[RequestContext] = deque()
         self.waiting_bytes = 0
-        self.long_writes = LongWrites(
-            executor, host.submit, Firer(executor, lambda: replica.format)
-        )
+        self.firer = Firer(executor, lambda: replica.format)
+        self.long_writes = LongWrites(executor, host.submit, Runner(executor, self.firer))
         self._released = 0  # so many at the front of ``waiting`` were held by a long write
         self._busy: Collection[Database] = ()  # those that had much of the last batch
         self._ahead = 0  # so many at the front of ``waiting`` have overtaken the busy databases
@@ -179,17 +181,17 @@ class Writer:
 
     def _gains_by_staging(self, database: Database, attempt: Attempt) -> bool:
         """Whether others would wait for a write set, which the log will take as it is encoded."""
-        size = len(attempt.encoded)
+        size = len(attempt.part.encoded)
         has_others = self.waiting or self._clock() - self._others_at < limits.OTHER_WRITES_SECONDS
         if not has_others or size <= 2 * limits.STAGED_PART_BYTES:
             return False
         if self.room.disk_refusal:
             return False
-        if attempt.error is not None or not database.is_open or self._changes.captures(database):
+        if attempt.error is not None or not database.is_open or database.head.changes.mode != OFF:
             return False
         try:
             check_size(size)
-            self.room.check(database, attempt.write_set, size)
+            self.room.check(database, attempt.part.write_set, size)
         except GraphError:
             return False  # it is refused when it is executed
         return True
@@ -261,16 +263,9 @@ class Writer:
             except CorruptionError as error:  # a graph that cannot be opened stops no other one
                 batch.at_once += [(context, failure(context.request, error)) for context in group]
                 continue
-            pipeline = self._pipeline(database)
-            batch.written[database] = pipeline.entered
+            pipeline = self._pipeline(database, batch)
             Intake(
-                pipeline,
-                batch,
-                self._replica,
-                self._executor,
-                self._changes,
-                self.long_writes,
-                self._resubmit,
+                pipeline, batch, self._replica, self._executor, self.long_writes, self._resubmit
             ).take(group, finished)
         if batch.answers:
             written = [database for database in batch.written if not database.dropped]
@@ -300,16 +295,20 @@ class Writer:
                 groups.setdefault(context.database, []).append(context)
         return groups
 
-    def _pipeline(self, database: Database) -> Pipeline:
-        return Pipeline(database, self._replica, self._changes, self.room, self.long_writes)
+    def _pipeline(self, database: Database, entry: DraftEntry) -> Pipeline:
+        return Pipeline(
+            database, entry, self._replica.format, self._changes, self.room, self.long_writes
+        )
 
     def commit_alone(self, database: Database, write: Write) -> list[bytes]:
         """Enter a write that has a log entry of its own, and return the bytes of its write sets.
 
         The caller must propose them at once. Raises ``GraphError``.
         """
-        self._pipeline(database).commit(write)
-        return [part.encoded for part in write.parts]
+        pipeline = self._pipeline(database, DraftEntry())
+        pipeline.commit(write)
+        pipeline.finish()
+        return pipeline.entered
 
     # ----------------------------------------------------------------- the log
 
@@ -403,7 +402,7 @@ def _busy_databases(contexts: list[RequestContext]) -> Collection[Database]:
 
 
 def _is_large(write: LongWrite) -> bool:
-    return len(write.finished.encoded) > log_commands.FRAGMENT_BYTES
+    return len(write.finished.part.encoded) > log_commands.FRAGMENT_BYTES
 
 
 def _contexts(speculations: Iterable[Speculation]) -> list[RequestContext]:

@@ -40,7 +40,7 @@ from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
-from rayft.actors.database.state_machine.commit.pipeline import Part, Write
+from rayft.actors.database.state_machine.commit.write import Part, Write
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.forks.past_states import PastStates
 from rayft.actors.database.state_machine.forks.side_work import limits_check

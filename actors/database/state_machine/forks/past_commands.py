@@ -22,7 +22,7 @@ from rayft.actors.database.past.past import Past, reset_root
 from rayft.actors.database.past.space import measure, oldest_to_keep
 from rayft.actors.database.past.states import State
 from rayft.actors.database.state_machine import log_commands
-from rayft.actors.database.state_machine.commit.cdc import ChangeStream
+from rayft.actors.database.state_machine.commit.cdc import check_not_following
 from rayft.actors.database.state_machine.commit.entry import done, transaction_id
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.forks.past_states import PastStates
@@ -73,7 +73,7 @@ class PastCommands:
         replica, position = self._replica, position_of(change.to)
         database = replica.databases.named(change.name)
         database.check_writable()
-        ChangeStream.check_writable(database)
+        check_not_following(database.head)
         if self._writer.room.disk_refusal:
             raise no_room(self._writer.room.disk_refusal)
         if not isinstance(state, State):

@@ -271,11 +271,6 @@ def test_schema_and_data_in_one_batch() -> None:
     assert [positions for positions, _ in outcome.writes] == [(0,), (1,)]
 
 
-def test_few_requests_run_one_by_one() -> None:
-    requests: Requests = [(_WRITES[0], {"id": i, "name": "n"}) for i in range(5)]
-    assert [len(Graph().batch(requests, least).writes) for least in (5, 6)] == [1, 5]
-
-
 @pytest.mark.parametrize(
     "text",
     [

@@ -33,7 +33,6 @@ WITHHELD = [
     "entry_key",
     "epoch",
     "go_back_to",
-    "is_lost",
     "labels_members",
     "live_max",
     "memory_bytes",
@@ -48,7 +47,6 @@ WITHHELD = [
     "range_entries",
     "ranges",
     "relationship_columns",
-    "savepoint",
     "skip_ids_of",
     "table",
     "topology",
@@ -109,9 +107,8 @@ def test_only_these_modules_look_behind_a_view():
         "delete",  # for the memory that a deletion takes
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself
         "prepared",  # for when to plan again
-        "shared_runs",  # for the next request
         "statement_writer",  # for the memory that a write takes
-        "transaction",  # for changes of the schema
+        "transaction",  # for changes of the schema, and for the fork that becomes the head
         "view",
     ]
 
@@ -233,14 +230,6 @@ def test_a_new_name_takes_its_own_privilege(graph, flag, text):
     run(graph, ALL, "CREATE (:Boss {salary: 1})-[:KNOWS]->()", **{flag: False})
     with pytest.raises(GraphError, match="CREATE NEW"):
         run(graph, ALL, text, **{flag: False})
-
-
-def test_a_restricted_request_shares_no_run_with_others(graph):
-    limits = [graph.limits, graph.limits, limits_for(graph, NO_SECRETS), graph.limits]
-    request = ("MATCH (n:Person {name: $name}) SET n.seen = 1", {"name": "Cy"})
-    outcome = graph.batch([request] * 4, limits_of=limits.__getitem__, restricted={2})
-    assert [result.counters.properties_set for result in outcome.results] == [1, 1, 0, 1]
-    assert type(outcome.root) is Root
 
 
 @pytest.fixture(scope="module")

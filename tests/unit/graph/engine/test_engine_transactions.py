@@ -84,17 +84,17 @@ def test_after_a_failure_nothing_more_runs() -> None:
     transaction = graph.transaction()
     with pytest.raises(GraphError):
         transaction.run(graph.engine.prepare("CREATE (:A {x: 1 / 0})"))
-    assert transaction.failed and transaction.untouched
+    assert transaction.failed
     with pytest.raises(GraphError, match="roll it back"):
         transaction.run(graph.engine.prepare("RETURN 1"))
 
 
-def test_a_failure_half_way_is_told() -> None:
+def test_a_failure_half_way_leaves_a_shared_root_as_it_is() -> None:
     graph = Graph()
-    transaction = graph.transaction()
+    transaction = graph.transaction(shared=True)
     with pytest.raises(GraphError):
         transaction.run(graph.engine.prepare("CREATE (:A) WITH 1 AS x CREATE (:B {x: x / 0})"))
-    assert not transaction.untouched
+    assert transaction.failed and graph.root.node_count == 0
 
 
 @pytest.mark.usefixtures("operators_only")

@@ -1,8 +1,9 @@
-"""A write that meets a damaged block raises the error and changes nothing."""
+"""A write that meets a damaged block raises the error, and nobody can see half of it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from itertools import count
 from random import Random
 from typing import Any
@@ -96,7 +97,9 @@ def contents(root: Root) -> list[Any]:
         "CREATE INDEX FOR (p:L1) ON (p.rare1, p.unknown)",
     ],
 )
-def test_an_error_at_each_read_of_a_block_changes_nothing(opened, text: str, earlier: int) -> None:
+def test_an_error_at_each_read_of_a_block_spoils_no_other_root(
+    opened, text: str, earlier: int
+) -> None:
     def start() -> Root:
         root = opened()
         for rows in (1, 50)[:earlier]:  # so that the root has chunks that it writes in place
@@ -106,8 +109,11 @@ def test_an_error_at_each_read_of_a_block_changes_nothing(opened, text: str, ear
     done, before = run(start(), text), contents(start())
     for turn in count():
         root = start()
-        if not fails_at(turn, root.apply, done.write_set):
+        fork = root.fork()
+        if not fails_at(turn, fork.apply, done.write_set):
             break
+        with suppress(AttributeError):  # a root that has half of the write set is lost
+            assert contents(fork) == before, f"read {turn}"
         assert contents(root) == before, f"read {turn}"
         root.apply(done.write_set)
         assert contents(root) == contents(done.root), f"read {turn}"
@@ -117,23 +123,15 @@ def test_an_error_at_each_read_of_a_block_changes_nothing(opened, text: str, ear
 @pytest.mark.parametrize("policy", [ALWAYS, NEVER])
 def test_a_statement_reports_the_error_and_does_not_run_again(opened, policy) -> None:
     for turn in count():
-        transaction = begin(root := opened())
+        transaction = begin(root := opened(), shared=True)
         transaction.code_generation = policy
-        if not fails_at(turn, transaction.run, ENGINE.prepare(CREATE)):
+        if not fails_at(turn, lambda t: (t.run(ENGINE.prepare(CREATE)), t.root), transaction):
             break
-        assert root.node_count == 300 and transaction.write_set.empty and transaction.failed
-    assert turn > 1 and root.node_count == 301
+        assert root.node_count == 300
+    assert turn > 1 and transaction.root.node_count == 301
 
 
-def test_pending_changes_outlast_an_error(opened) -> None:
-    transaction = begin(opened(), explicit=True)
-    transaction.code_generation = ALWAYS
-    transaction.run(ENGINE.prepare(CREATE))
-    assert fails_at(0, lambda: transaction.root)
-    assert transaction.root.node_count == 301
-
-
-def test_repeated_writes_are_found_once_in_shared_indexes(opened) -> None:
+def test_a_lost_write_is_not_found_in_shared_indexes(opened) -> None:
     root, doomed = opened(), WriteSet()
     run(root, "CREATE FULLTEXT INDEX words FOR (q:Q) ON EACH [q.text]")
     run(root, "CREATE VECTOR INDEX near FOR (q:Q) ON q.at")
@@ -141,7 +139,7 @@ def test_repeated_writes_are_found_once_in_shared_indexes(opened) -> None:
     run(root, "CREATE (:Q {text: 'word', at: [1.0, 2.0]})")
     doomed.create_node(400, ("Q",), {"text": "word", "at": [1.0, 2.0]})
     doomed.create_node(401, (), {"name": "new"})
-    assert fails_at(0, root.apply, doomed)
+    assert fails_at(0, root.fork().apply, doomed)
     for search in (
         "CALL db.index.fulltext.queryNodes('words', 'word') YIELD node",
         "CALL db.index.vector.queryNodes('near', 5, [1.0, 2.0]) YIELD node",

@@ -15,7 +15,6 @@ from rayft.graph.storage.schema import ConstraintSpec, IndexSpec
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet, checked_values
 from rayft.graph.storage.write_set_codec import decode, encode
-from rayft.graph.storage.writes import apply
 
 VALUES = [None, 0, 1, 2, 1.0, 2.5, True, False, "", "a", "\N{SNOWMAN}", [1, 2], b"x"]
 
@@ -103,7 +102,6 @@ def test_entity_changes_do_what_operations_of_one_row_do(seed: int) -> None:
 
 def test_a_valid_small_write_set_needs_no_columns(monkeypatch: pytest.MonkeyPatch) -> None:
     root = constrained_root()
-    monkeypatch.delattr(apply, "validate")
     monkeypatch.delattr(write_set_codec, "np")
     monkeypatch.delattr(WriteSet, "operations")
     first, second = WriteSet(), WriteSet()

@@ -33,7 +33,7 @@ OTHERS = {
         newest_format version exchange_count restored_count leading_term soft_state gathers_until
         epoch is_checked _time_ms _command_after _last_compared""",
     "of a write that is under way": """
-        dangling savepoint pending staged restore_parts check _fragments _gathered _led""",
+        dangling pending staged restore_parts check _fragments _gathered _led""",
     "it changes the graph": "steps merged",
     "it changes the captured changes": "capture log_settings",
     "of the whole cluster, with limits of its own and no property values": """

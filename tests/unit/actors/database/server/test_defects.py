@@ -22,13 +22,11 @@ def test_one_at_a_commit_leaves_nothing_of_that_transaction(
     for number, transaction in enumerate(opened):
         query = f"CREATE (:N {{number: {number}}})"
         assert machines.run(transaction, query).status is not Status.FAILED
-    sound, applied = Root.apply, 0
+    sound = Root.apply
 
     def apply(root: Root, write_set: Any, **how: Any) -> Any:
-        nonlocal applied
-        applied += 1
         counters = sound(root, write_set, **how)
-        if applied == 2:
+        if any(step.properties["number"] == 1 for step in write_set.steps):
             raise ZeroDivisionError("half-way")
         return counters
 

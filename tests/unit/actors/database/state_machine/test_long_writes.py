@@ -12,6 +12,7 @@ from rayft.actors.base import limits
 from rayft.actors.database.execution.failures import terminated
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, Begin, Commit, Request
+from rayft.actors.database.state_machine import replica
 from rayft.bolt import status as codes
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.storage.digest import digest
@@ -164,7 +165,7 @@ def test_the_fork_becomes_the_head_without_a_second_apply() -> None:
     fork = bench.long_writes.writes[0].attempt.fork
     bench.write(SMALL["count"])
     bench.finish()
-    assert bench.leader.database.head is fork._root
+    assert bench.leader.database.head.alive is fork._root.alive
 
 
 @pytest.mark.parametrize(("key", "outcome"), [(5, Status.DONE), (-5, Status.FAILED)])
@@ -325,7 +326,7 @@ def test_a_follower_that_applies_a_large_entry_sends_reads_elsewhere(monkeypatch
         for _ in range(3)
     ]
     tasks: list[Any] = []
-    apply = follower.database.apply
+    apply = replica.apply_logged
 
     def apply_slowly(*arguments: Any) -> None:
         monkeypatch.setattr(follower, "submit", tasks.append)  # its thread is busy
@@ -335,7 +336,7 @@ def test_a_follower_that_applies_a_large_entry_sends_reads_elsewhere(monkeypatch
         follower.send(reads[1])
         apply(*arguments)
 
-    monkeypatch.setattr(follower.database, "apply", apply_slowly)
+    monkeypatch.setattr(replica, "apply_logged", apply_slowly)
     machines.done(machines.write("CREATE ()"))
     follower.send(reads[2])
     for task in tasks:

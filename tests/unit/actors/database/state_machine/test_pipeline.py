@@ -2,29 +2,32 @@
 
 from __future__ import annotations
 
-import inspect
-import re
 from collections.abc import Callable
-from itertools import count, product
+from itertools import count
 from typing import Any
 
 import pytest
 
 from rayft.actors.base import limits
 from rayft.actors.database.databases import changes
-from rayft.actors.database.execution.database import Database
+from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Commit, Request
-from rayft.actors.database.state_machine.commit.pipeline import HeadLost, Pipeline, Write
+from rayft.actors.database.state_machine.commit import intake
+from rayft.actors.database.state_machine.commit.pipeline import Pipeline
+from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.storage.damage import UnderRepair
+from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.storage.digest import digest
+from rayft.graph.storage.entity_changes import NewNode
+from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes import apply
 from tests.checkers.integrity import check_integrity
 from tests.make_request import Autocommit
 from tests.unit.actors.database.state_machine.test_branches import TRIAL, Branches
 from tests.unit.actors.database.state_machine.test_many_databases import code, values
 
-# Taken from the function itself, so that a new step is tested, too.
-STEPS = re.findall(r"self\.(_\w+)\((?:write|part)", inspect.getsource(Pipeline.commit))
+# The steps that every write passes. Nothing may fail once its keys are published.
+STEPS = [("_prepare", False), ("_prepare", True), ("_publish_keys", False)]
 WRITE = "MATCH (h:Hub) SET h.n = h.n + 1 CREATE (h)-[:R]->(:Victim {id: h.n, text: 'victim'})"
 
 
@@ -64,9 +67,9 @@ def inject(patch: pytest.MonkeyPatch, victim: Request, name: str, *, after: bool
     """Let one step fail for one request, before or after it has done its work."""
     commit, step = Pipeline.commit, getattr(Pipeline, name)
 
-    def failing(*arguments: Any) -> None:
+    def failing(*arguments: Any, **options: Any) -> None:
         if after:
-            step(*arguments)
+            step(*arguments, **options)
         raise RuntimeError("injected")
 
     def commit_(self: Pipeline, write: Write) -> None:
@@ -90,7 +93,6 @@ def assert_head_is_the_log(bench: Branches) -> None:
 def test_the_head_equals_the_replayed_log(
     monkeypatch: pytest.MonkeyPatch, kind: str, capture: str
 ) -> None:
-    assert len(STEPS) >= 10
     bench, numbers = Branches(), count()
     bench.do("one", "CREATE CONSTRAINT FOR (v:Victim) REQUIRE v.id IS UNIQUE")
     bench.do("one", "CREATE (:Hub {n: 0}), ()")
@@ -107,7 +109,7 @@ def test_the_head_equals_the_replayed_log(
         begin = bench.open("one", f"CREATE (:Other {{text: 'other {next(numbers)}'}})")
         return bench.request(Commit, transaction=begin.id)
 
-    for name, after in product(STEPS, (False, True)):
+    for name, after in STEPS:
         proposed, *batch = bystander(), bystander(), KINDS[kind](bench), bystander()
         bench.submit(proposed)
         bench.leader.machine.turn()
@@ -127,17 +129,49 @@ def test_the_head_equals_the_replayed_log(
     assert check_integrity(bench.leader.machine.replica.databases.named("one").head).valid
 
 
-def test_a_server_that_cannot_undo_a_write_proposes_nothing(
-    monkeypatch: pytest.MonkeyPatch,
+def test_small_transactions_of_one_entry_are_applied_as_one(monkeypatch) -> None:
+    bench, applied, apply_to = Branches(), [], Root.apply
+    bench.do("one", "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE", "CREATE (:N {id: -1})")
+    database = bench.leader.machine.replica.databases.named("one")
+    begins = [bench.open("one", f"CREATE (:N {{id: {number}}})") for number in range(5)]
+    head, before = database.head, digest(database.head)
+
+    def counted(root: Root, write_set: Any, **options: Any) -> Any:
+        applied.append(len(write_set.steps))
+        return apply_to(root, write_set, **options)
+
+    monkeypatch.setattr(Root, "apply", counted)
+    bench.submit(*[bench.request(Commit, transaction=begin.id) for begin in begins])
+    bench.leader.machine.turn()
+    assert applied == [5] and database.head.node_count == 6 and digest(head) == before
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "expected"),
+    [
+        ("CREATE (:N {id: 2})", "CREATE (:N {id: 2})", "Outdated"),
+        ("MATCH (n:N) SET n.id = 2", "CREATE (:N {id: 2})", "Outdated"),
+        ("CREATE (:N {id: 2})", "MATCH (n:M) SET n:N", "Outdated"),
+        ("CREATE (:N {id: 2})", "CREATE (:N {id: 3})", ""),
+        ("MATCH (n:M) DELETE n", "MATCH (n:M) CREATE (n)-[:R]->(n)", "Outdated"),
+    ],
+)
+def test_a_write_is_judged_after_those_that_are_not_applied_yet(
+    monkeypatch, first: str, second: str, expected: str
 ) -> None:
     bench = Branches()
-    first = bench.request(Commit, transaction=bench.open("one", "CREATE (:Hub {n: 0})").id)
-    inject(monkeypatch, second := statement(bench), "_apply", after=True)
-    monkeypatch.delattr(Database, "apply")
-    bench.submit(first, second)
-    with pytest.raises(HeadLost):
-        bench.leader.machine.turn()
-    assert not bench.leader.proposals()
+    bench.do("one", "CREATE CONSTRAINT FOR (n:N) REQUIRE n.id IS UNIQUE")
+    bench.do("one", "CREATE (:N {id: 1}), (:M {id: 2}), (x)-[:R]->(x)")
+    monkeypatch.setattr(WriteLocks, "acquire", lambda *_: True)  # locks guarantee nothing
+    monkeypatch.setattr(intake, "COMMIT_REFRESHES_MAX", 0)
+    begins = [bench.open("one", text) for text in (first, second)]
+    commits = [bench.request(Commit, transaction=begin.id) for begin in begins]
+    bench.submit(*commits)
+    bench.settle()
+    replies = bench.leader.take()
+    assert [code(replies[commit.id]) for commit in commits] == ["", expected]
+    assert_head_is_the_log(bench)
+    assert check_integrity(bench.leader.machine.replica.databases.named("one").head).valid
 
 
 @pytest.mark.parametrize("copies", [1, 3])
@@ -151,27 +185,46 @@ def test_statements_that_fail_half_way_leave_nothing(copies: int) -> None:
     assert_head_is_the_log(bench)
 
 
-@pytest.mark.parametrize("copies", [1, 10])
-def test_a_head_that_cannot_go_back_to_its_savepoint_is_replaced(
-    monkeypatch: pytest.MonkeyPatch, copies: int
-) -> None:
-    bench, apply_steps, failed = Branches(), apply._apply_steps, []
+@pytest.mark.parametrize("is_explicit", [False, True])
+def test_only_the_write_that_meets_a_damaged_block_fails(monkeypatch, is_explicit) -> None:
+    bench, create = Branches(), apply._APPLIERS[NewNode]
+    bench.leader.engine.code_generation = ALWAYS
+    bench.do("one", "CREATE (:Other)", "CREATE (:Victim)")  # so that the names are known
 
-    def failing(root: Any, steps: list[Any], counters: Any) -> None:
-        """Fail at each victim, and again at the earlier steps that are then repeated."""
-        if failed and failed.pop():
-            raise UnderRepair("injected")
-        apply_steps(root, steps, counters)
-        if root.label_count("Victim"):
-            failed.append(True)
+    def failing(root: Any, change: NewNode, counters: Any) -> None:
+        create(root, change, counters)
+        if "Victim" in change.labels:
             raise UnderRepair("injected")
 
-    monkeypatch.setattr(apply, "_apply_steps", failing)
-    labels = ["Other", *["Victim"] * copies, "Other"]
-    writes = [bench.write(f"CREATE (:{label})", database="one") for label in labels]
+    texts = [f"CREATE (:{label})" for label in ("Other", "Victim", "Other")]
+    if is_explicit:
+        writes = [bench.request(Commit, transaction=bench.open("one", text).id) for text in texts]
+    else:
+        writes = [bench.request(Autocommit, text, database="one") for text in texts]
+    with monkeypatch.context() as patch:
+        patch.setitem(apply._APPLIERS, NewNode, failing)
+        bench.submit(*writes)
+        bench.settle()
+    replies = bench.leader.take()
+    assert [code(replies[write.id]) for write in writes] == ["", "DatabaseUnavailable", ""]
+    assert values(bench.query("one", "MATCH (n) RETURN count(n)")) == [4]
+    assert_head_is_the_log(bench)
+
+
+def test_the_key_of_a_write_that_cannot_be_applied_stays_unused(monkeypatch) -> None:
+    bench = Branches()
+    bench.leader.engine.code_generation = ALWAYS
+    bench.do("one", "CREATE (:A), (:B)")
+    create = apply._APPLIERS[NewNode]
+    monkeypatch.setitem(
+        apply._APPLIERS, NewNode, lambda *given: 1 / 0 if "A" in given[1].labels else create(*given)
+    )
+    writes = [
+        bench.request(Autocommit, f"CREATE (:{label})", database="one", idempotency_key=b"key")
+        for label in "AB"
+    ]
+    bench.submit(*writes)
     bench.settle()
     replies = bench.leader.take()
-    found = [code(replies[write.id]) for write in writes]
-    assert found == ["", *["DatabaseUnavailable"] * copies, ""]
-    assert values(bench.query("one", "MATCH (n:Other) RETURN count(n)")) == [2]
-    assert_head_is_the_log(bench)
+    assert [code(replies[write.id]) for write in writes] == ["UnknownError", ""]
+    assert values(bench.query("one", "MATCH (n:B) RETURN count(n)")) == [2]

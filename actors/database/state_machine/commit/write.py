@@ -1,0 +1,50 @@
+"""A write as a value: what a request would change. Making one changes nothing that is shared."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+
+from rayft.actors.database.execution.context import RequestContext
+from rayft.graph.engine import Result
+from rayft.graph.privileges import Restrictions
+from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.conflict_keys import ConflictKeys, conflict_keys, unique_keys
+
+__all__ = ["Part", "Write"]
+
+
+class Part(Struct):
+    """A write set with its conflict keys, its unique keys, and its bytes if they are known."""
+
+    write_set: WriteSet
+    entities: ConflictKeys
+    unique: ConflictKeys
+    encoded: bytes = b""
+
+    @staticmethod
+    def of(write_set: WriteSet, before: Root, encoded: bytes = b"") -> Part:
+        return Part(write_set, conflict_keys(write_set), unique_keys(before, write_set), encoded)
+
+
+class Write(Struct):
+    """Write sets that are committed together, and how they have come about."""
+
+    # Whom captured changes name; None for write sets that go into the change log as they are.
+    author: RequestContext | None
+    parts: Sequence[Part] = ()
+    # A fork of the newest graph with the parts applied and checked, if somebody has made one.
+    applied: Root | None = None
+    results: Sequence[Result] = ()  # of its autocommit statements
+    # The version on which the parts were made, unless they are known to be right for the newest.
+    snapshot: int | None = None
+    # The keys that count for conflicts with ``snapshot``, once its triggers have fired.
+    own_keys: ConflictKeys | None = None
+    # The author's rights, unless the parts were made through a view that has checked them.
+    restrictions: Restrictions | None = None
+    # Otherwise, the long writes that it disturbs begin again.
+    waits_for_long_writes: bool = False
+    # Otherwise, the transactions that hold locks on its keys find a conflict at their COMMIT.
+    waits_for_locks: bool = False
