@@ -1,17 +1,16 @@
 """Runs a part of a read that another process has divided (``cypher/operators/gather.py``).
 
-The task holds the plan, since two processes may plan one statement differently. The caller has the
-same state of the graph as the sender, and gives the limits and restrictions of the same user.
+The task holds the plan, since two processes may plan one statement differently. It also holds the
+user's restrictions, so that all parts see the same graph even if a privilege has changed since.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from functools import lru_cache
 from random import Random
-from typing import Any
 
-from msgspec import msgpack
+from msgspec import msgpack, structs
 
 from rayft.graph.cypher import plan, syntax
 from rayft.graph.cypher.compiler import compile_plan
@@ -21,9 +20,8 @@ from rayft.graph.cypher.operators.parts import PartRun
 from rayft.graph.cypher.rules.division import is_pure
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
-from rayft.graph.cypher.runtime.part_codec import classes_in, unpack_tree
+from rayft.graph.cypher.runtime.part_codec import classes_in, unpack_tree, unpack_value
 from rayft.graph.restricted.view import restricted
-from rayft.graph.storage.base.value_codec import decode_value
 from rayft.graph.storage.store import Root
 
 __all__ = ["run_task"]
@@ -32,20 +30,19 @@ _PLANS_MAX = 16
 
 
 def run_task(
-    task: bytes,
-    root: Root,
-    parameters: Mapping[str, Any],
-    limits: QueryLimits,
-    thread_seconds: Callable[[], float],
+    task: bytes, root: Root, limits: QueryLimits, thread_seconds: Callable[[], float]
 ) -> bytes:
-    """The outcome of a task, for ``Part.finish``. ``parameters`` include the statement's literals.
+    """The outcome of a task, for ``Part.finish``. ``root`` is the sender's state of the graph.
 
     Raises:
         GraphError: the part has failed, or has rows that cannot be sent.
         ValueError: the task is malformed, or its plan is of another version.
     """
     asked = msgpack.decode(task, type=Task)
-    now, begun = decode_value(asked.times)
+    limits = structs.replace(
+        limits, restrictions=asked.restrictions, memory_bytes_max=asked.memory_bytes_max
+    )
+    parameters, now, begun = unpack_value(msgpack.decode(asked.given))
     graph = restricted(root, limits.restrictions, writes=False)
     unused = Random(0)  # noqa: S311  # a pure plan draws nothing
     context = Context(graph, parameters, now, unused, begun=begun)

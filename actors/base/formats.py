@@ -66,6 +66,7 @@ __all__ = [
     "OLDEST",
     "OLDEST_PEER",
     "PACKED_WRITE_SETS",
+    "READS_IN_PARTS",
     "REPAIR",
     "STANDBY_REPORTS",
     "TIME_TO_LIVE",
@@ -119,6 +120,8 @@ DIALECT_OPTION = 6
 KEPT_TRIGGER_RUNS = 6
 # From here on roles and users may have Memgraph's privileges (``auth/memgraph_privileges.py``).
 MEMGRAPH_PRIVILEGES = 6
+# From here on servers run parts of one another's reads (``parts/``).
+READS_IN_PARTS = 6
 
 
 def require(needed: int, in_force: int, what: str) -> None:

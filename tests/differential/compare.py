@@ -176,7 +176,7 @@ def _run(
     limits = QueryLimits(chunk_rows=way.chunk_rows)
     statement = engine.prepare(PARALLEL * way.divided + text)
     if way.divided:
-        limits = ShuffledWorkers(root, {"x": x, **statement.literals}).within(limits)
+        limits = ShuffledWorkers(root).within(limits)
     transaction = Transaction(
         engine, root.fork(), IdAllocator(*ids), now=_NOW, random=Random(3), limits=limits
     )

@@ -20,8 +20,8 @@ class ShuffledWorkers:
     the processor time adds ``step`` seconds to it.
     """
 
-    def __init__(self, root, parameters=None, fates=("here", "sent", "lost"), size=2, seed=0):
-        self.root, self.parameters, self.fates, self.size = root, parameters or {}, fates, size
+    def __init__(self, root, fates=("here", "sent", "lost"), size=2, seed=0):
+        self.root, self.fates, self.size = root, fates, size
         self.limits = QueryLimits()
         self.step = self.seconds = 0.0
         self.waiting, self.done, self.opened = [], [], 0
@@ -29,7 +29,7 @@ class ShuffledWorkers:
 
     def within(self, limits):
         """The limits with these workers."""
-        self.limits = limits
+        self.limits = QueryLimits(chunk_rows=limits.chunk_rows)
         return structs.replace(limits, workers=self)
 
     def thread_seconds(self):
@@ -51,7 +51,7 @@ class ShuffledWorkers:
         elif fate == "sent":
             task, seconds = part.task(), self.thread_seconds
             try:
-                part.finish("far", run_task(task, self.root, self.parameters, self.limits, seconds))
+                part.finish("far", run_task(task, self.root, self.limits, seconds))
             except GraphError:
                 fate = "failed"
         self.done.append(fate)

@@ -71,7 +71,7 @@ def check_seed(seed):
         with _engine_of(way, seed) as engine:
             whole, _ = _answer(engine, root, text, limits)
             asked = f"{PARALLEL}PROFILE {text}"
-            workers = ShuffledWorkers(root, engine.prepare(asked).literals, seed=seed)
+            workers = ShuffledWorkers(root, seed=seed)
             found, plan = _answer(engine, root, asked, workers.within(limits))
         if found != whole:
             raise Difference(f"seed {seed}, {way.name}:\n  {text}\n  {whole}\n  {found}")

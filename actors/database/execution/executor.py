@@ -294,6 +294,9 @@ class Executor:
     def _run_read(
         self, context: RequestContext, transaction: OpenTransaction, prepared: Prepared, short: bool
     ) -> Reply:
+        workers, is_first = self.runtime.workers, type(context.request) is Begin
+        if not short and workers is not None and is_first and prepared.is_parallel:
+            transaction.view, transaction.work = workers.common_view(transaction), None
         view = self._start(transaction) if transaction.work is None else transaction.view
         work, request = transaction.work, context.request
         if work is None or view is None:

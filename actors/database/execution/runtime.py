@@ -6,7 +6,7 @@ import random
 import time
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from rayft.actors.base.clock import server_clock
 from rayft.actors.platform.process_memory import ProcessMemory
@@ -25,11 +25,16 @@ class Load(NamedTuple):
     long_running: int = 0  # that have outlasted their first turn
 
 
+class PartWorkers(Workers, Protocol):
+    def common_view(self, transaction: Any, /) -> Any:
+        """A ``View`` for a transaction that all servers can have (``parts/exchange.py``)."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Runtime:
     run_reads: Callable[[Task], None]  # runs a task in a query thread
     query_load: Callable[[], Load] = Load
-    workers: Workers | None = None  # run the parts of long reads
+    workers: PartWorkers | None = None  # run the parts of long reads
     clock: Callable[[], float] = server_clock  # seconds that only grow
     thread_time: Callable[[], float] = time.thread_time  # processor seconds of the calling thread
     now: Callable[[], Moment] = time.time_ns  # the time of day, for queries

@@ -14,6 +14,7 @@ it from them::
     0xD9 memory        data bytes u64, limit bytes u64, index u64
     0xDA empty entry   index u64
     0xDB repair        MessagePack (``repair_messages.py``)
+    0xDF parts         MessagePack (``part_notes.py``)
 
 Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
 """
@@ -25,6 +26,7 @@ from dataclasses import dataclass
 
 from msgspec import DecodeError, msgpack
 
+from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
 
 __all__ = [
@@ -48,6 +50,7 @@ __all__ = [
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
 _ENTRY, _REPAIR = 0xDA, 0xDB
 _REPAIR_DECODER: msgpack.Decoder[RepairNote] = msgpack.Decoder(RepairNote)
+_PARTS, _PARTS_DECODER = 0xDF, msgpack.Decoder(PartNote)
 _DIGEST_FORM = struct.Struct("<BQ16s")
 _WANTED_FORM = struct.Struct("<BQQQQ")
 _CHUNK_FORM = struct.Struct("<BQQQQ")
@@ -167,6 +170,7 @@ Note = (
     | Connected
     | KindWanted
     | RepairNote
+    | PartNote
 )
 
 
@@ -180,7 +184,7 @@ class SendNote:
 
 def is_note(data: bytes) -> bool:
     """Whether a message between servers is a note, and not one of Raft's messages."""
-    return _DIGEST <= data[0] <= _REPAIR if data else False
+    return _DIGEST <= data[0] <= _PARTS if data else False
 
 
 def encode_note(note: Note) -> bytes:
@@ -192,6 +196,8 @@ def encode_note(note: Note) -> bytes:
         case ImageChunk():
             head = _CHUNK_FORM.pack(_CHUNK, note.index, note.term, note.offset, note.total)
             return head + note.data
+        case PartNote():
+            return bytes((_PARTS,)) + msgpack.encode(note)
         case DiskRoom():
             return _DISK_FORM.pack(_DISK, note.free_bytes)
         case MemoryRoom():
@@ -240,6 +246,8 @@ def decode_note(data: bytes) -> Note:
             return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
         if data[0] == _REPAIR:
             return _REPAIR_DECODER.decode(data[1:])
+        if data[0] == _PARTS:
+            return _PARTS_DECODER.decode(data[1:])
     except (struct.error, IndexError, DecodeError) as error:
         raise ValueError(f"a note of a server is damaged: {error}") from error
     raise ValueError("a note of a server is damaged or of a newer version")

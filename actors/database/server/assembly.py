@@ -24,6 +24,8 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.parts.in_server import ServerParts
+from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.readers.link import NewReader
 from rayft.actors.database.rpc.codec import decode_requests
@@ -126,6 +128,7 @@ class Surroundings(Runtime):
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     neighbours: NeighbourFiles | None = None  # saved graphs of vector indexes
     new_reader: NewReader | None = None  # None: this server can have no reader actors
+    part_threads: PartThreads | None = None  # None: this server runs every read in one piece
     cores: int = 1  # that the servers of this machine may use together
 
 
@@ -357,8 +360,9 @@ class Assembly:
     def _build(self, inform: Callable[[Request], Reply]) -> None:
         settings, around, mailbox = self.settings, self._around, self.mailbox
         identity = self.directory.identity
+        self.parts = self._build_parts()
         self.executor = Executor(
-            around,
+            replace(around, workers=self.parts.workers),
             self._links.reply,
             mailbox.statements.submit,
             settings.queries,
@@ -399,6 +403,19 @@ class Assembly:
         new_reader = around.new_reader if has_files else None
         self.fleet = Fleet(self.machine, self.snapshots, new_reader, around.cores)
         self.dispatcher = Dispatcher(self.machine, inform)
+
+    def _build_parts(self) -> ServerParts:
+        return ServerParts(
+            self.server_id,
+            self._around,
+            self._around.part_threads,
+            self.replica,
+            self.case is None and not self.is_witness,
+            self,
+            lambda: self.executor.memory,
+            dict,
+            lambda: self._other_members() & {server for server, _ in self._links.connected()},
+        )
 
     def _share_machine(self) -> int:
         """Set the default memory limit, and return how many servers share the machine."""
@@ -454,6 +471,7 @@ class Assembly:
             administrator=self.administrator,
             dismiss=self._around.dismiss,
             become=self._become,
+            on_parts=self.parts.relay.deliver,
         )
 
     # ----------------------------------------------------------------- state_machine.host.Host
@@ -567,6 +585,7 @@ class Assembly:
         self.fleet.sweep(self._share_machine())
         self.machine.reading.shed()
         self.reclaimer.sweep()
+        self.parts.helper.sweep()
         self.submit(self._scrubber.sweep)
         if self.case is None:
             self.submit(self.upkeep.sweep)

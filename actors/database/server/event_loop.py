@@ -21,6 +21,7 @@ from typing import Protocol
 
 from rayft.actors.base.addresses import directories_of
 from rayft.actors.database.rpc import envelope
+from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.peer_messages import (
     Connected,
     FreshnessAsked,
@@ -174,6 +175,7 @@ class RaftServer:
         administrator: executes statements about the cluster; without one there are none.
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
+        on_parts: takes the notes about parts of reads.
     """
 
     def __init__(
@@ -187,10 +189,11 @@ class RaftServer:
         administrator: Administrator | None = None,
         dismiss: Callable[[int], None] | None = None,
         become: Callable[[bool], None] = lambda witness: None,
+        on_parts: Callable[[PartNote], None] = lambda note: None,
     ) -> None:
         self.core = core
         self.unarchived: RaftLog | None = None  # see ``committed_entries.unarchived_log``
-        self._become = become
+        self._become, self._on_parts = become, on_parts
         self._log = log
         self._machine = machine
         self._network = network
@@ -328,6 +331,8 @@ class RaftServer:
             self._asked(sender, note)
         elif isinstance(note, KindWanted):
             self._become(note.witness)
+        elif isinstance(note, PartNote):
+            self._on_parts(note)
         elif not isinstance(note, Connected):
             self._machine.on_peer_note(sender, note)
         elif self._administrator is not None:

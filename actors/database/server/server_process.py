@@ -29,7 +29,7 @@ from rayft.actors.base.formats import OLDEST_PEER, installed_version, outdated_t
 from rayft.actors.base.logs import configure_logs, event_file, log
 from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
-from rayft.actors.database.readers.part_threads import PartThreads
+from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.bridge import Switchboard, bridge_secret
@@ -142,7 +142,7 @@ class ServerProcess:
         surroundings = Surroundings(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
-            workers=PartThreads(),
+            part_threads=PartThreads(usable_cores()),
             fail=self._fail,
             pause=time.sleep,
             process_memory=RealMemory(),

@@ -17,7 +17,7 @@ format 3 of the log on (``formats.ELEMENT_IDS``), on all servers from the same e
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from functools import partial
@@ -129,6 +129,7 @@ class Replica:
         # them, except after a command that is no transaction.
         self.gathers_until = 0
         self._gathered = Gathered()
+        self._listener: Callable[[], None] | None = None
         self._time_ms = 0  # when the command that is being applied was proposed
         self._command_after = 0  # the index before its first entry
 
@@ -163,6 +164,15 @@ class Replica:
             database.ids,
         )
 
+    def newest_root(self, database: Database) -> Root:
+        """A database's graph as of ``applied_index``, also between entries that are gathered."""
+        self._apply_gathered()
+        return database.view()
+
+    def listen(self, listener: Callable[[], None] | None) -> None:
+        """Have one function called after each entry from now on, or none."""
+        self._listener = listener
+
     def _numbered(self, number: int) -> Database:
         database = self.databases.get(number)
         if database is None:
@@ -190,6 +200,8 @@ class Replica:
         speculation = self._take(entry)
         if entry.index >= self.gathers_until or self._gathered.is_full:
             self._apply_gathered()
+        if self._listener is not None:
+            self._listener()
         return speculation
 
     def _take(self, entry: Entry) -> Speculation | None:

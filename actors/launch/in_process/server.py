@@ -20,7 +20,8 @@ from rayft.actors.base.errors import DirectoryRefused, DiskFailure, RayftError
 from rayft.actors.base.logs import OwnLog, new_thread
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import QueryThreads
-from rayft.actors.database.readers.part_threads import PartThreads
+from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.poller import Poller
@@ -98,7 +99,7 @@ class InProcessServer:
         surroundings = Surroundings(
             run_reads=self._query_threads.submit,
             query_load=self._query_threads.load,
-            workers=PartThreads(),
+            part_threads=PartThreads(usable_cores()),
             fail=fail,
             spawn=self._spawn,
             pause=time.sleep,

@@ -28,10 +28,10 @@ from rayft.graph.cypher.operators.parts import (
 )
 from rayft.graph.cypher.plan import Gather
 from rayft.graph.cypher.runtime.budget import QueryLimits
-from rayft.graph.cypher.runtime.part_codec import pack_tree
+from rayft.graph.cypher.runtime.part_codec import pack_tree, pack_value
 from rayft.graph.cypher.runtime.workers import PartQueue
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.base.value_codec import encode_value
+from rayft.graph.privileges import Restrictions
 from rayft.graph.values.vector import Chunk, Kind
 
 __all__ = ["DividedRun", "GatherOperator", "NotDivided", "Task"]
@@ -49,11 +49,13 @@ class NotDivided(Exception):
 
 
 class Task(Struct, array_like=True):
-    """A part as another process gets it. It has the statement's parameters by other means."""
+    """A part as another process gets it."""
 
     plan: bytes
     ids: IdRange
-    times: bytes  # of the statement, and of its transaction
+    given: bytes  # the parameters, and the times of the statement and of its transaction
+    restrictions: Restrictions | None
+    memory_bytes_max: int
     is_profiled: bool
 
 
@@ -162,12 +164,15 @@ class _Gathering:
 
     @cached_property
     def task(self) -> Task:
-        context, plan = (
-            self._execution.context,
+        context, limits = self._execution.context, self._limits
+        return Task(
             msgpack.encode(pack_tree(self._operator.plan.input)),
+            (0, 0),
+            msgpack.encode(pack_value([dict(context.parameters), context.now, context.begun])),
+            limits.restrictions,
+            limits.memory_bytes_max,
+            self._execution.profile is not None,
         )
-        times = encode_value([context.now, context.begun])
-        return Task(plan, (0, 0), times, self._execution.profile is not None)
 
     def new_run(self, worker: str) -> PartRun:
         context = replace(self._execution.context, cache=self._caches.setdefault(worker, {}))
@@ -242,6 +247,7 @@ class _Gathering:
                 if not needed.is_put:
                     return None
                 for part in self.shared.queue.take(_LOOK_SECONDS):
+                    assert isinstance(part, _Part), "a queue gives back what it was given"
                     part.is_back = True
                 held = sum([part.held_bytes for part in self._parts])
                 if held - charged > budget.left_bytes:

@@ -22,7 +22,16 @@ from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Wor
 from rayft.graph.values.temporal.wide_dates import refuse_wide
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
-__all__ = ["PackedChunk", "classes_in", "pack_chunk", "pack_tree", "unpack_chunk", "unpack_tree"]
+__all__ = [
+    "PackedChunk",
+    "classes_in",
+    "pack_chunk",
+    "pack_tree",
+    "pack_value",
+    "unpack_chunk",
+    "unpack_tree",
+    "unpack_value",
+]
 
 _STORED, _NODE, _RELATIONSHIP, _PATH = range(4)
 _PLAIN = frozenset((type(None), bool, int, float, str))
@@ -63,17 +72,20 @@ def _packed(vector: Vector) -> _Column:
         valid = None if vector.valid is None else vector.valid.tobytes()
         return _Column(kind, vector.data.astype(_DTYPES.get(kind, "<i8")).tobytes(), valid)
     values = vector.data.tolist()
-    if kind is Kind.OBJECT:
-        values = [_packed_value(value, Work()) for value in values]
-    return _Column(kind, values=values)
+    return _Column(kind, values=values if kind is Kind.STRING else [*map(pack_value, values)])
 
 
 def _vector(column: _Column) -> Vector:
     kind = column.kind
     if kind >= Kind.STRING:
-        return objects(column.values if kind is Kind.STRING else _value(column.values), kind)
+        return objects(column.values if kind is Kind.STRING else unpack_value(column.values), kind)
     valid = None if column.valid is None else np.frombuffer(column.valid, np.bool_)
     return Vector.of(kind, np.frombuffer(column.numbers, _DTYPES.get(kind, "<i8")), valid)
+
+
+def pack_value(value: Any) -> Any:
+    """Raises ``GraphError`` if the value cannot be sent."""
+    return _packed_value(value, Work())
 
 
 def _packed_value(value: Any, work: Work) -> Any:
@@ -93,12 +105,13 @@ def _packed_value(value: Any, work: Work) -> Any:
     return Ext(_STORED, encode_value(value))
 
 
-def _value(packed: Any) -> Any:
+def unpack_value(packed: Any) -> Any:
+    """Raises ``CorruptionError`` if it is malformed."""
     kind = type(packed)
     if kind is list:
-        return [_value(item) for item in packed]
+        return [unpack_value(item) for item in packed]
     if kind is dict:
-        return {key: _value(item) for key, item in packed.items()}
+        return {key: unpack_value(item) for key, item in packed.items()}
     if kind is not Ext:
         return packed
     value = decode_value(bytes(packed.data))
@@ -124,7 +137,7 @@ def unpack_tree(packed: Any, classes: dict[str, type]) -> Any:
     if type(packed) is list:
         return tuple(unpack_tree(item, classes) for item in packed)
     if type(packed) is not dict:
-        return _value(packed)
+        return unpack_value(packed)
     ((name, fields),) = packed.items()
     kind: Any = classes.get(name)
     if isinstance(fields, str) and fields in getattr(kind, "__members__", ()):

@@ -20,10 +20,13 @@ class Part(Protocol):
         """Run the part in this process. One ``worker`` runs one part at a time."""
 
     def task(self) -> bytes:
-        """The part as another process takes it (``graph/remote_parts.py``)."""
+        """The part as another process takes it (``graph/remote_parts.py``).
+
+        Raises ``GraphError`` or ``ValueError`` if one of the statement's values cannot be sent.
+        """
 
     def finish(self, worker: str, outcome: bytes) -> None:
-        """Take what another process has made of the task."""
+        """Take what another process has made of the task; nothing if it has handed it back."""
 
 
 class PartQueue(Protocol):
@@ -35,7 +38,7 @@ class PartQueue(Protocol):
 
     def put(self, part: Part) -> None: ...
 
-    def take(self, timeout_seconds: float) -> Sequence[Any]:
+    def take(self, timeout_seconds: float) -> Sequence[Part]:
         """The parts that have come back since the last call. It waits for the first of them."""
 
     def close(self) -> None:

@@ -18,7 +18,6 @@ from rayft.graph.cypher.runtime.part_codec import pack_tree
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.remote_parts import run_task
-from rayft.graph.storage.base.value_codec import encode_value
 from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.unit.graph.engine.engine_support import Graph, plain
 
@@ -45,7 +44,6 @@ def graph():
 def _result(graph, text, workers=None, **limits):
     prepared = graph.engine.prepare(text)
     workers = workers or ShuffledWorkers(graph.root)
-    workers.parameters = prepared.literals
     limits = workers.within(QueryLimits(**limits))
     return graph.transaction(read_only=True, limits=limits).run(prepared)
 
@@ -228,6 +226,6 @@ def test_a_task_must_hold_a_known_plan_that_only_reads(graph, plan):
     if plan in ("write", "call"):
         call = p.ProcedureCall(p.Argument(), "db.labels", (), ())
         plan = pack_tree(call if plan == "call" else p.Delete(p.Argument(), (), False))
-    task = Task(msgpack.encode(plan), (0, 9), encode_value([0, 0]), False)
+    task = Task(msgpack.encode(plan), (0, 9), msgpack.encode([{}, 0, 0]), None, 1, False)
     with pytest.raises(ValueError, match="plan"):
-        run_task(msgpack.encode(task), graph.root, {}, QueryLimits(), float)
+        run_task(msgpack.encode(task), graph.root, QueryLimits(), float)

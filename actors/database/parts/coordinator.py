@@ -1,0 +1,263 @@
+"""One run of a divided read, in the process that has the statement: who gets which part.
+
+This process's threads are one worker, and each helper that has the state is another. A part goes to
+the worker with the fewest for its slots. The coordinator repeats its ``Hold`` while it waits, and
+each answer lists the helper's parts. So it notices a lost note and a lost helper alike, and gives
+those parts to others.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import count
+from math import inf
+from queue import Empty, SimpleQueue
+
+from msgspec import structs
+
+from rayft.actors.database.parts.threads import PartThreads, ThreadGain
+from rayft.actors.database.rpc.part_notes import (
+    EVERY,
+    HERE,
+    OWN,
+    Address,
+    Hold,
+    Holding,
+    PartDone,
+    PartNote,
+    Release,
+    RunPart,
+)
+from rayft.graph.cypher.runtime.workers import Part
+from rayft.graph.errors import GraphError
+
+__all__ = ["Coordinator", "Inbox", "Poll"]
+
+# A ``Hold`` is repeated so often. A helper that answers none for so long has lost its parts.
+REPEAT_SECONDS, SILENT_SECONDS = 0.1, 1.5
+# A note may be overtaken by one that left up to so much later.
+OVERTAKEN_SECONDS = 0.5
+# A larger task, which has large parameters, is not worth sending with each part.
+TASK_BYTES_MAX = 256 << 10
+# A part that was lost so often may be the cause, and is left to the statement.
+LOSSES_MAX = 2
+
+# Has notes, and parts that this process's threads have run, with their two times.
+Inbox = SimpleQueue[PartNote | tuple[Part, float, float]]
+
+
+class Poll:
+    """Sends a ``Hold`` to all helpers again and again, and keeps the newest answer of each."""
+
+    def __init__(
+        self, hold: Hold, inbox: Inbox, send: Callable[[PartNote], None], clock: Callable[[], float]
+    ) -> None:
+        self.answers: dict[Address, Holding] = {}
+        self.hold, self.inbox, self.send = hold, inbox, send
+        self.everyone = Address(EVERY if hold.is_asked else OWN, EVERY)
+        self._clock, self._began, self._sent_age = clock, clock(), -inf
+
+    @property
+    def age_seconds(self) -> float:
+        return self._clock() - self._began
+
+    def repeat(self, seconds: float = REPEAT_SECONDS) -> float | None:
+        """Send the ``Hold`` if the last one is so old; then return its age."""
+        age = self.age_seconds
+        if age < self._sent_age + seconds:
+            return None
+        left, self._sent_age = self.hold.seconds_left - age, age
+        self.send(
+            PartNote(self.everyone, structs.replace(self.hold, age_seconds=age, seconds_left=left))
+        )
+        return age
+
+    def wait(self, seconds_max: float) -> None:
+        """Wait until all have said whether they help. Nothing but answers can come yet."""
+        while not self._is_complete() and self.age_seconds < seconds_max:
+            self.repeat(REPEAT_SECONDS / 4)
+            with suppress(Empty):
+                note = self.inbox.get(timeout=REPEAT_SECONDS / 4)
+                if isinstance(note, PartNote) and isinstance(note.body, Holding):
+                    self.answers[note.sender] = note.body
+
+    def _is_complete(self) -> bool:
+        settled = {who: one.hold for who, one in self.answers.items() if one.slots is not None}
+        processes = {who.server: hold.processes for who, hold in settled.items()}
+        servers = max((hold.servers for hold in settled.values()), default=inf)
+        return len(processes) >= servers and len(settled) >= sum(processes.values())
+
+
+@dataclass(slots=True)
+class _Sent:
+    part: Part
+    losses: int = 0
+    age_seconds: float = 0.0  # of the read, when it was sent
+
+
+@dataclass(slots=True)
+class _Worker:
+    slots: int = 0
+    is_near: bool = False
+    unanswered_since: float | None = None  # the age of the oldest ``Hold`` since its last answer
+    parts: dict[int, _Sent] = field(default_factory=dict)
+
+
+class Coordinator:
+    """The queue of one run (``graph/cypher/runtime/workers.py``). It belongs to its statement.
+
+    Args:
+        poll: has the answers of the helpers so far; None if only this process's threads work.
+        beside_readers: the threads that work here if readers of the same server help.
+        closed: is called at the end.
+    """
+
+    def __init__(
+        self,
+        threads: PartThreads,
+        poll: Poll | None,
+        *,
+        is_asked: bool,
+        beside_readers: int = 0,
+        closed: Callable[[], None] = lambda: None,
+    ) -> None:
+        self._threads, self._poll, self._closed = threads, poll, closed
+        self._is_asked, self._beside_readers = is_asked, beside_readers
+        self._gain = ThreadGain(threads.count)
+        self._inbox: Inbox = SimpleQueue() if poll is None else poll.inbox
+        self._numbers = count()
+        self._waiting: deque[_Sent] = deque()
+        self._back: list[Part] = []
+        self._running_here = 0
+        self._helpers: dict[Address, _Worker] = {}
+        self._can_send = True
+        for sender, holding in {} if poll is None else poll.answers.items():
+            self._on_holding(sender, holding)
+
+    @property
+    def size(self) -> int:
+        return self._slots_here() + sum(helper.slots for helper in self._helpers.values())
+
+    def _slots_here(self) -> int:
+        if any(helper.slots and helper.is_near for helper in self._helpers.values()):
+            return self._beside_readers
+        return self._threads.count if self._is_asked or self._gain.pays() else 0
+
+    def put(self, part: Part) -> None:
+        self._waiting.append(_Sent(part))
+        self._assign()
+
+    def take(self, timeout_seconds: float) -> list[Part]:
+        with suppress(Empty):
+            self._receive(self._inbox.get(timeout=0 if self._back else timeout_seconds))
+            while True:
+                self._receive(self._inbox.get_nowait())
+        if self._poll is not None and (age := self._poll.repeat()) is not None:
+            self._look_at_helpers(age)
+        self._assign()
+        back, self._back = self._back, []
+        return back
+
+    def close(self) -> None:
+        if self._poll is not None:
+            self._poll.send(PartNote(self._poll.everyone, Release(self._poll.hold.read)))
+        self._closed()
+        # Parts refer to their run, which refers to this queue.
+        self._waiting, self._back, self._helpers = deque(), [], {}
+        self._poll, self._inbox = None, SimpleQueue()
+
+    # ----------------------------------------------------------------- parts go out
+
+    def _assign(self) -> None:
+        """Give each worker one part more than it runs, so that it need not wait for the next."""
+        while self._waiting:
+            here = self._slots_here()
+            loads = [
+                ((len(helper.parts) + 1) / helper.slots, address)
+                for address, helper in self._helpers.items()
+                if 0 < helper.slots >= len(helper.parts)
+            ]
+            if here and self._running_here < here + (here == self._threads.count):
+                loads.append(((self._running_here + 1) / here, HERE))
+            if not self.size:
+                self._back.append(self._waiting.popleft().part)
+            elif not loads:
+                return
+            elif (address := min(loads)[1]) == HERE:
+                self._run_here(self._waiting.popleft().part)
+            else:
+                self._send(address)
+
+    def _run_here(self, part: Part) -> None:
+        inbox = self._inbox
+        self._running_here += 1
+        self._threads.submit(partial(_run, part), lambda *times: inbox.put((part, *times)))
+
+    def _send(self, address: Address) -> None:
+        """Send the first waiting part to a helper, or find that no part can be sent."""
+        assert self._poll is not None, "helpers have answered it"
+        task = b""
+        with suppress(GraphError, ValueError):
+            task = self._waiting[0].part.task()
+        if not 0 < len(task) <= TASK_BYTES_MAX:
+            self._can_send = False
+            for helper in self._helpers.values():
+                helper.slots = 0
+            return
+        sent, number = self._waiting.popleft(), next(self._numbers)
+        sent.age_seconds, self._helpers[address].parts[number] = self._poll.age_seconds, sent
+        self._poll.send(PartNote(address, RunPart(self._poll.hold.read, number, task)))
+
+    # ----------------------------------------------------------------- parts come back
+
+    def _receive(self, message: PartNote | tuple[Part, float, float]) -> None:
+        if not isinstance(message, PartNote):
+            self._running_here -= 1
+            self._back.append(message[0])
+            self._gain.add(*message[1:])
+        elif isinstance(body := message.body, Holding):
+            self._on_holding(message.sender, body)
+        elif isinstance(body, PartDone):
+            helper = self._helpers.get(message.sender, _Worker())
+            helper.unanswered_since = None
+            if (sent := helper.parts.pop(body.number, None)) is not None:
+                sent.part.finish(_name(message.sender), body.outcome)
+                self._back.append(sent.part)
+
+    def _on_holding(self, sender: Address, holding: Holding) -> None:
+        helper = self._helpers.setdefault(sender, _Worker())
+        helper.slots = (holding.slots or 0) * self._can_send
+        helper.is_near, helper.unanswered_since = holding.hold.is_near, None
+        before = holding.hold.age_seconds - OVERTAKEN_SECONDS
+        old = {number for number, sent in helper.parts.items() if sent.age_seconds < before}
+        self._lose(helper, old.difference(holding.running))
+
+    def _look_at_helpers(self, age_seconds: float) -> None:
+        """Take the parts away from silent helpers. A ``Hold`` of this age has just left."""
+        for helper in self._helpers.values():
+            if helper.unanswered_since is None:
+                helper.unanswered_since = age_seconds
+            elif age_seconds - helper.unanswered_since > SILENT_SECONDS:
+                helper.slots = 0
+                self._lose(helper, set(helper.parts))
+
+    def _lose(self, helper: _Worker, numbers: set[int]) -> None:
+        for sent in map(helper.parts.pop, sorted(numbers, reverse=True)):
+            sent.losses += 1
+            if sent.losses < LOSSES_MAX:
+                self._waiting.appendleft(sent)
+            else:
+                self._back.append(sent.part)
+
+
+def _run(part: Part) -> None:
+    part.run(f"thread {threading.get_native_id()}")
+
+
+def _name(address: Address) -> str:
+    return f"server {address.server}" + f" reader {address.reader}" * (address.reader != OWN)

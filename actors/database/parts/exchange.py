@@ -1,0 +1,121 @@
+"""One process's end of the exchange of parts: it coordinates its own reads, and helps with others.
+
+It is the engine's ``Workers`` (``graph/cypher/runtime/workers.py``), in a server and in a reader.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from queue import Empty, SimpleQueue
+from typing import Any
+
+from rayft.actors.database.execution.context import OpenTransaction
+from rayft.actors.database.execution.database import View
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.parts.coordinator import Coordinator, Inbox, Poll
+from rayft.actors.database.parts.helper import Helper
+from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.rpc.part_notes import Hold, PartNote, Release, RunPart
+
+__all__ = ["Exchange"]
+
+# For so long a statement waits for its helpers' first answers: of all servers, and of its own.
+FAR_SECONDS, NEAR_SECONDS = 0.3, 0.05
+_LOOK_SECONDS = 0.01
+
+
+class Exchange:
+    """Thread-safe.
+
+    Args:
+        send: takes a note for the server's relay.
+        has_helpers: whether other processes may answer, given whether all servers are asked.
+        beside_readers: the threads that run parts here while readers of the same server help.
+    """
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        threads: PartThreads,
+        helper: Helper,
+        send: Callable[[PartNote], None],
+        has_helpers: Callable[[bool], bool],
+        beside_readers: int,
+    ) -> None:
+        self.helper = helper
+        self._runtime, self._threads, self._send = runtime, threads, send
+        self._has_helpers, self._beside_readers = has_helpers, beside_readers
+        self._inboxes: dict[int, Inbox] = {}  # by read
+
+    def receive(self, note: PartNote) -> None:
+        body = note.body
+        if isinstance(body, Hold):
+            self.helper.on_hold(note.sender, body, is_own=body.read in self._inboxes)
+        elif isinstance(body, RunPart):
+            self.helper.on_part(body)
+        elif isinstance(body, Release):
+            self.helper.on_release(body.read)
+        elif (inbox := self._inboxes.get(body.read)) is not None:
+            inbox.put(note)
+
+    def thread_seconds(self) -> float:
+        return self._runtime.thread_time()
+
+    def open(self, owner: Any, *, is_asked: bool) -> Coordinator:
+        view = self._shared_view(owner, is_asked)
+        if view is None:
+            return Coordinator(self._threads, None, is_asked=is_asked)
+        poll = self._poll(owner, view.index, is_asked)
+        poll.wait(FAR_SECONDS if is_asked else NEAR_SECONDS)
+        return Coordinator(
+            self._threads,
+            poll,
+            is_asked=is_asked,
+            beside_readers=self._beside_readers,
+            closed=partial(self._forget, poll),
+        )
+
+    def common_view(self, transaction: OpenTransaction) -> View | None:
+        """A state that all helpers have or will have, for a transaction that has read nothing yet.
+
+        That is its own view, or a newer one if helpers have applied more than that shows.
+        """
+        return self._newer_view(transaction) or transaction.view
+
+    def _newer_view(self, transaction: OpenTransaction) -> View | None:
+        view, states = self._shared_view(transaction, True), self.helper.states
+        if view is None or states is None:
+            return None
+        number, in_lane = transaction.database.record.number, self.helper.in_lane
+        own: SimpleQueue[Any] = SimpleQueue()
+        in_lane(lambda: own.put(states.watch(number)))
+        poll = self._poll(transaction, 0, True)
+        poll.wait(FAR_SECONDS)
+        self._forget(poll)
+        with suppress(Empty):
+            applied = [own.get(timeout=FAR_SECONDS), *(a.applied for a in poll.answers.values())]
+            if (index := max(applied)) <= view.index:
+                return None
+            in_lane(partial(states.find, number, index, own.put))
+            for _ in range(int(FAR_SECONDS / _LOOK_SECONDS)):
+                with suppress(Empty):
+                    root = own.get(timeout=_LOOK_SECONDS)
+                    return None if root is None else View(root, index)
+                in_lane(states.sweep)  # a follower puts entries off until it has another task
+        return None
+
+    def _shared_view(self, transaction: OpenTransaction, is_asked: bool) -> View | None:
+        """A transaction's view, if other processes may have it. A past state is in no other."""
+        is_shared = transaction.position is None and self._has_helpers(is_asked)
+        return transaction.view if is_shared else None
+
+    def _poll(self, transaction: OpenTransaction, index: int, is_asked: bool) -> Poll:
+        clock, read = self._runtime.clock, self._runtime.rng.getrandbits(63)
+        number, left = transaction.database.record.number, transaction.deadline - clock()
+        inbox = self._inboxes[read] = SimpleQueue()
+        return Poll(Hold(read, number, index, is_asked, 0.0, left), inbox, self._send, clock)
+
+    def _forget(self, poll: Poll) -> None:
+        self._inboxes.pop(poll.hold.read, None)

@@ -1,0 +1,168 @@
+"""A process as a helper: it holds a state for another process's read, and runs parts on it.
+
+It knows nothing of the statement, its user or its transaction. Each task has all that it needs.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from typing import NoReturn
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.parts.states import States
+from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.rpc.part_notes import (
+    Address,
+    Hold,
+    Holding,
+    PartDone,
+    PartNote,
+    RunPart,
+)
+from rayft.graph.cypher.runtime.budget import QueryLimits, SharedMemory
+from rayft.graph.errors import GraphError
+from rayft.graph.remote_parts import run_task
+from rayft.graph.storage.store import Root
+
+__all__ = ["Helper"]
+
+# A read whose coordinator has been silent for so long is dropped.
+SILENT_SECONDS = 30.0
+# The reads for which a state is held, and the parts of one of them.
+READS_MAX, PARTS_MAX = 64, 64
+
+
+@dataclass(slots=True, eq=False)
+class _Read:
+    coordinator: Address
+    hold: Hold  # the newest
+    heard_at: float
+    is_settled: bool = False  # ``root`` is final
+    is_dropped: bool = False
+    root: Root | None = None
+    running: set[int] = field(default_factory=set)
+
+
+class Helper:
+    """Thread-safe.
+
+    Args:
+        states: None in a server that has no graph.
+        in_lane: queues a task for the thread that applies the log, which then applies what it has.
+        memory: gives the memory that the process's statements share.
+    """
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        threads: PartThreads,
+        states: States | None,
+        in_lane: Callable[[Task], None],
+        memory: Callable[[], SharedMemory],
+        send: Callable[[PartNote], None],
+    ) -> None:
+        self.states, self.in_lane = states, in_lane
+        self.parts_count = 0  # that it has run
+        self._runtime, self._threads, self._memory, self._send = runtime, threads, memory, send
+        self._lock = threading.Lock()
+        self._reads: dict[int, _Read] = {}
+
+    def on_hold(self, sender: Address, hold: Hold, *, is_own: bool) -> None:
+        """``is_own``: this process coordinates the read, and so needs no part sent."""
+        states, now = self.states, self._runtime.clock()
+        if states is not None and not hold.index:
+            self.in_lane(lambda: self._tell(sender, hold, states.watch(hold.database), 0))
+            return
+        with self._lock:
+            read = known = self._reads.get(hold.read)
+            if read is None and states and not is_own and len(self._reads) < READS_MAX:
+                read = self._reads[hold.read] = _Read(sender, hold, now)
+        if read is None or states is None:
+            self._tell(sender, hold, 0, 0)
+            return
+        read.hold, read.heard_at = hold, now
+        if known is None:
+            self.in_lane(
+                partial(states.find, hold.database, hold.index, partial(self._settle, read))
+            )
+            return
+        if not read.is_settled:
+            self.in_lane(states.sweep)
+        self._answer(read)
+
+    def _settle(self, read: _Read, root: Root | None) -> None:
+        read.root, read.is_settled = root, True
+        self._answer(read)
+
+    def _answer(self, read: _Read) -> None:
+        with self._lock:
+            running = sorted(read.running)
+            has_others = any(other.running for other in self._reads.values() if other is not read)
+        is_busy = has_others or self._runtime.query_load().long_running > 0
+        can_help = read.root is not None and (read.hold.is_asked or not is_busy)
+        slots = self._threads.count * can_help if read.is_settled else None
+        self._tell(read.coordinator, read.hold, 0, slots, running)
+
+    def _tell(
+        self,
+        to: Address,
+        hold: Hold,
+        applied: int,
+        slots: int | None,
+        parts: list[int] | None = None,
+    ) -> None:
+        self._send(PartNote(to, Holding(hold.read, hold, applied, slots, parts or [])))
+
+    def on_part(self, part: RunPart) -> None:
+        with self._lock:
+            read = self._reads.get(part.read)
+            if read is None or read.root is None or len(read.running) >= PARTS_MAX:
+                return  # its next ``Holding`` does not list the part, which then goes elsewhere
+            read.running.add(part.number)
+        self._threads.submit(partial(self._run, read, read.root, part))
+
+    def _run(self, read: _Read, root: Root, part: RunPart) -> None:
+        runtime, outcome = self._runtime, b""
+        limits = QueryLimits(
+            clock=runtime.clock,
+            deadline_s=read.heard_at + read.hold.seconds_left,
+            cancelled=lambda: read.is_dropped,
+            memory=self._memory(),
+            caller=_no_caller,
+        )
+        try:
+            if not read.is_dropped:
+                outcome = run_task(part.task, root, limits, runtime.thread_time)
+                self.parts_count += 1
+        except (GraphError, OverflowError, UnicodeError):
+            pass  # the coordinator runs the part, and reports what it meets
+        except Exception as error:
+            log.warning("a part of another process's read is handed back", error=repr(error))
+        if not read.is_dropped:
+            self._send(PartNote(read.coordinator, PartDone(part.read, part.number, outcome)))
+        with self._lock:
+            read.running.discard(part.number)
+
+    def on_release(self, number: int) -> None:
+        with self._lock:
+            read = self._reads.pop(number, None)
+        if read is not None:
+            read.is_dropped = True
+
+    def sweep(self) -> None:
+        """Drop the reads whose coordinators are silent, and states that nobody asks for."""
+        since = self._runtime.clock() - SILENT_SECONDS
+        with self._lock:
+            silent = [number for number, read in self._reads.items() if read.heard_at < since]
+        for number in silent:
+            self.on_release(number)
+        if self.states is not None and self.states.is_in_use:
+            self.in_lane(self.states.sweep)
+
+
+def _no_caller(owner: object) -> NoReturn:
+    raise GraphError("Only the process that has the statement knows its user.")

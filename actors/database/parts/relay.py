@@ -1,0 +1,93 @@
+"""A server passes on the notes about parts: between its readers, itself, and other servers.
+
+A note to every process of a server goes to its readers, or to the server itself if it has none.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Collection, Mapping
+from math import inf
+
+from msgspec import structs
+
+from rayft.actors.database.rpc.part_notes import EVERY, OWN, Address, Hold, PartDone, PartNote
+
+__all__ = ["Relay"]
+
+Send = Callable[[PartNote], None]
+
+# Rows share their way with Raft's messages. So no more of them go to other servers in a second, or
+# at once. A part with more is handed back.
+BYTES_PER_SECOND, BURST_BYTES = 32 << 20, 4 << 20
+# A read that has been in parts for so long would gain by further readers.
+LONG_SECONDS = 1.0
+
+
+class Relay:
+    """Thread-safe.
+
+    Args:
+        own: takes the notes for the server's own process.
+        readers: gives what takes the notes of each ready reader, by the reader's number.
+        peers: gives the other servers that know these notes.
+    """
+
+    def __init__(
+        self,
+        server_id: int,
+        own: Send,
+        readers: Callable[[], Mapping[int, Send]],
+        peers: Callable[[], Collection[int]],
+        to_peer: Callable[[int, PartNote], None],
+        clock: Callable[[], float],
+    ) -> None:
+        self.long_read_at = -inf  # when a long read last asked for helpers here
+        self._id, self._own, self._readers, self._peers = server_id, own, readers, peers
+        self._to_peer, self._clock = to_peer, clock
+        self._lock = threading.Lock()
+        self._spare_bytes, self._counted_at = float(BURST_BYTES), clock()
+
+    def has_helpers(self, is_asked: bool) -> bool:
+        """Whether a read of the server's own process has any other to ask."""
+        return bool(self._readers() or (is_asked and self._peers()))
+
+    def send(self, note: PartNote, reader: int = OWN) -> None:
+        """Pass on a note of the server's own process, or of one of its readers."""
+        to, body, sender = note.to, note.body, Address(self._id, reader)
+        servers = [*self._peers(), self._id] if to.server == EVERY else [to.server or self._id]
+        if isinstance(body, Hold):
+            body = structs.replace(body, servers=len(servers))
+        elif isinstance(body, PartDone) and servers != [self._id]:
+            body = body if self._may_send(len(body.outcome)) else structs.replace(body, outcome=b"")
+        for server in servers:
+            addressed = PartNote(Address(server, to.reader), body, sender)
+            if server == self._id:
+                self.deliver(addressed)
+            else:
+                self._to_peer(server, addressed)
+
+    def deliver(self, note: PartNote) -> None:
+        """Give a note to the processes of this server that it is for."""
+        body, reader, readers = note.body, note.to.reader, self._readers()
+        if reader == EVERY:
+            receivers = [*readers.values()] or [self._own]
+        else:
+            receivers = [self._own] if reader == OWN else [*filter(None, [readers.get(reader)])]
+        if isinstance(body, Hold):
+            is_near = note.sender.server == self._id
+            body = structs.replace(body, processes=len(receivers), is_near=is_near)
+            if body.age_seconds >= LONG_SECONDS:
+                self.long_read_at = self._clock()
+        for receive in receivers:
+            receive(structs.replace(note, body=body))
+
+    def _may_send(self, size_bytes: int) -> bool:
+        with self._lock:
+            now = self._clock()
+            spare = self._spare_bytes + (now - self._counted_at) * BYTES_PER_SECOND
+            self._spare_bytes, self._counted_at = min(spare, BURST_BYTES), now
+            if size_bytes > self._spare_bytes:
+                return False
+            self._spare_bytes -= size_bytes
+            return True

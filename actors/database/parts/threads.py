@@ -1,0 +1,64 @@
+"""The threads that run parts in this process, and whether they gain anything for a statement.
+
+They gain because NumPy and SciPy release the interpreter's lock. They take no turns with the query
+threads, so a statement has them only while it is the only long one. It loses them when they turn
+out to wait for one another, or for a core. ``runtime=parallel`` has them in any case.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from concurrent.futures import Executor
+
+from rayft.actors.base.logs import OwnLog, current_own_log, use_own_log
+from rayft.actors.base.thread_pool import ThreadPool
+from rayft.actors.database.execution.query_threads import has_other_long_tasks
+from rayft.actors.database.execution.runtime import Task
+
+__all__ = ["PartThreads", "ThreadGain"]
+
+# Parts hold the interpreter's lock for a third of their time or more, so further threads only wait.
+THREADS_MAX = 4
+# Once parts have run for so long, they must have kept so many cores busy.
+JUDGED_SECONDS, CORES_MIN = 0.4, 1.15
+
+
+class PartThreads:
+    """At most ``count`` threads, which end when they are idle. Thread-safe."""
+
+    def __init__(self, cores: int, new_pool: Callable[[int, str], Executor] = ThreadPool) -> None:
+        self.count = min(cores, THREADS_MAX)
+        self._pool = new_pool(self.count, "part")
+
+    def submit(self, task: Task, done: Callable[[float, float], None] = lambda *_: None) -> None:
+        """Run a task, and then give ``done`` its processor seconds and its elapsed ones."""
+        self._pool.submit(_run, task, done, current_own_log())
+
+
+def _run(task: Task, done: Callable[[float, float], None], own_log: OwnLog | None) -> None:
+    before = use_own_log(own_log)
+    seconds, began = time.thread_time(), time.monotonic()
+    try:
+        task()
+    finally:
+        use_own_log(before)
+        done(time.thread_time() - seconds, time.monotonic() - began)
+
+
+class ThreadGain:
+    """The times of one statement's parts in ``count`` threads."""
+
+    def __init__(self, count: int) -> None:
+        self._count = count
+        self._seconds = self._elapsed = 0.0
+
+    def add(self, seconds: float, elapsed: float) -> None:
+        self._seconds += seconds
+        self._elapsed += elapsed
+
+    def pays(self) -> bool:
+        """Whether the threads are sooner done than the statement's own, which calls this."""
+        is_judged = self._elapsed > JUDGED_SECONDS
+        is_vain = is_judged and self._count * self._seconds < CORES_MIN * self._elapsed
+        return self._count > 1 and not is_vain and not has_other_long_tasks()

@@ -1,0 +1,88 @@
+"""The notes by which processes run parts of one another's reads (``parts/``), from format 6 on.
+
+The *coordinator* is the process that has the statement, and a *helper* is another one. Notes may be
+lost or doubled. Fields travel by position: append new ones, with defaults.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from msgspec import Struct
+
+__all__ = [
+    "EVERY",
+    "HERE",
+    "OWN",
+    "Address",
+    "Hold",
+    "Holding",
+    "PartDone",
+    "PartNote",
+    "Release",
+    "RunPart",
+]
+
+OWN, EVERY = 0, -1
+
+
+class Address(NamedTuple):
+    """A process. The sender's server is ``OWN``, and so is the reader that is the server itself."""
+
+    server: int
+    reader: int
+
+
+HERE = Address(OWN, OWN)  # the process itself
+
+
+class _Body(Struct, array_like=True, frozen=True):
+    read: int  # a random number for one run of a statement
+
+
+class Hold(_Body, tag=1, frozen=True):
+    """Keep the state of a database as of a log index, and answer. It is repeated while parts run.
+
+    With index 0, keep all its states for a moment, since one of them is about to be asked for.
+    """
+
+    database: int
+    index: int
+    is_asked: bool  # the statement has ``runtime=parallel``
+    age_seconds: float  # since the read's first ``Hold``
+    seconds_left: float  # until its deadline
+    # Relays fill these in: to how many servers it went, and to how many processes of this one.
+    servers: int = 0
+    processes: int = 0
+    is_near: bool = False  # this is the coordinator's server
+
+
+class Holding(_Body, tag=2, frozen=True):
+    """The answer to ``hold``."""
+
+    hold: Hold
+    applied: int  # the helper's log index
+    slots: int | None  # the parts that it runs at a time; None until its log has come far enough
+    running: list[int]  # the parts that it has and has not answered
+
+
+class RunPart(_Body, tag=3, frozen=True):
+    number: int
+    task: bytes  # see ``graph/remote_parts.py``
+
+
+class PartDone(_Body, tag=4, frozen=True):
+    number: int
+    outcome: bytes  # empty if the coordinator has to run the part itself
+
+
+class Release(_Body, tag=5, frozen=True):
+    """Stop the parts of a read, and drop its state."""
+
+
+class PartNote(Struct, array_like=True, frozen=True):
+    """A note between two processes. The sender's relay fills in its address."""
+
+    to: Address
+    body: Hold | Holding | RunPart | PartDone | Release
+    sender: Address = HERE

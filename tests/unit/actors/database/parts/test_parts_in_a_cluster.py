@@ -1,0 +1,231 @@
+"""Parts of one read on all servers: at one log index, and whatever is lost meanwhile.
+
+Everything runs in one thread. Time passes in the cluster while a statement waits for a note.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from functools import partial
+from queue import Empty
+from random import Random
+
+import pytest
+from reader_cluster import ReaderCluster, rows_of
+
+from rayft.actors.database.parts import coordinator, exchange, helper, relay
+from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.replies import Status
+from rayft.bolt.limits import RESULTS
+from rayft.bolt.packstream import unpack
+from tests.make_request import Autocommit
+
+NODES = 600
+ALL = "CYPHER runtime=parallel "
+# Every write changes all nodes, so parts on different states would give several rows.
+READ = "MATCH (a:A) WHERE a.i >= 0 RETURN a.version AS version, sum(a.i) AS total"
+TOTAL = sum(range(NODES))
+WRITE = "MATCH (a:A) SET a.version = a.version + 1"
+
+
+class _OneAtATime:
+    """A pool of threads that runs one task whenever time passes."""
+
+    def __init__(self, cluster, is_alive):
+        self.tasks, self.is_alive = deque(), is_alive
+        cluster.pools.append(self)
+
+    def submit(self, task, *arguments):
+        self.tasks.append(partial(task, *arguments))
+
+
+class PartsCluster(ReaderCluster):
+    """``meanwhile`` is called with the number of each step of time for which a statement waits."""
+
+    def __init__(self, monkeypatch, size=3, readers=0, **settings):
+        self.pools, self.steps, self.meanwhile = [], 0, lambda step: None
+        for module in (coordinator, exchange):
+            monkeypatch.setattr(module, "SimpleQueue", partial(_Inbox, self))
+        super().__init__(size, readers, **settings)
+        self.write(f"UNWIND range(0, {NODES - 1}) AS i CREATE (:A {{i: i, version: 0}})")
+        self.pass_time(0.6)
+
+    def threads(self, is_alive, cores=2):
+        return PartThreads(cores, lambda *_: _OneAtATime(self, is_alive))
+
+    def further_surroundings(self, server):
+        threads = self.threads(lambda: server.alive)
+        return {**super().further_surroundings(server), "part_threads": threads}
+
+    def wait(self, is_ready):
+        self.settle()
+        if not is_ready():
+            self.steps += 1
+            self.meanwhile(self.steps)
+            for pool in self.pools:
+                if pool.tasks and pool.is_alive():
+                    pool.tasks.popleft()()
+            self.pass_time(0.01)
+
+    def follower(self):
+        return next(server for server in self.servers.values() if not server.leads)
+
+    def read(self, server, text, **fields):
+        """The reply to a read of a server's own graph."""
+        fields = {"read_only": True, "staleness_ms_max": requests.ANY_STALENESS, **fields}
+        return self.answer(self.send(server, Autocommit, text, **fields))
+
+    def profiled(self, server, text=READ):
+        """The rows of a read, and the number of parts that each server has run."""
+        reply = self.read(server, f"{ALL}PROFILE {text}")
+        plan, parts = unpack(reply.tail[4:-2], 0, RESULTS)[0]["profile"], {}
+        while not plan["operatorType"].startswith("Gather"):
+            plan = plan["children"][0]
+        for worker, each in plan["args"]["Workers"].items():
+            name = worker if worker.startswith("server") else "here"
+            parts[name] = parts.get(name, 0) + each["Parts"]
+        return rows_of(reply), parts
+
+    def held(self):
+        helpers = [server.assembly.parts.helper for server in self.servers.values() if server.alive]
+        return sum(len(each._reads) for each in helpers)
+
+
+class _Inbox:
+    def __init__(self, cluster):
+        self._cluster, self._items = cluster, deque()
+        self.put = self._items.append
+
+    def get(self, timeout):
+        if timeout and not self._items:
+            self._cluster.wait(lambda: self._items)
+        return self.get_nowait()
+
+    def get_nowait(self):
+        if not self._items:
+            raise Empty
+        return self._items.popleft()
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    return PartsCluster(monkeypatch)
+
+
+def _others(cluster, server):
+    return {f"server {other}" for other in cluster.servers if other != server.id}
+
+
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_each_server_runs_a_third_of_the_parts(cluster, role):
+    server = getattr(cluster, role)()
+    rows, parts = cluster.profiled(server)
+    assert rows == [[0, TOTAL]] and set(parts) == {"here", *_others(cluster, server)}
+    assert all(0.3 < count / sum(parts.values()) < 0.37 for count in parts.values()), parts
+    assert not cluster.held()
+
+
+def test_other_servers_are_not_asked_without_the_option(cluster, monkeypatch):
+    monkeypatch.setattr("rayft.graph.cypher.division.Division._may_pay", lambda *_: True)
+    monkeypatch.setattr("rayft.graph.cypher.division.Division._judge", lambda *_: None)
+    assert rows_of(cluster.read(cluster.leader(), READ)) == [[0, TOTAL]] and cluster.steps
+    assert not any(server.assembly.parts.helper.parts_count for server in cluster.servers.values())
+
+
+def test_a_follower_that_is_behind_moves_to_a_state_that_all_have(cluster):
+    leader, behind = cluster.leader(), cluster.follower()
+    behind.cut = True
+    cluster.write(WRITE)
+    behind.cut = False
+
+    def write(step):
+        cluster.send(leader, Autocommit, WRITE if step < 12 else "RETURN 1")
+
+    cluster.meanwhile = write
+    ((version, total),), parts = cluster.profiled(behind)
+    assert version >= 1 and total == TOTAL and set(parts) == {"here", *_others(cluster, behind)}
+    assert rows_of(cluster.read(leader, READ))[0][0] > version
+
+
+def test_a_later_statement_keeps_its_state_though_no_other_server_has_it(cluster):
+    leader = cluster.leader()
+    began = cluster.send(leader, requests.Begin, "RETURN 1", read_only=True)
+    cluster.answer(began)
+    cluster.write(WRITE)
+    cluster.pass_time(0.6)
+    reply = cluster.answer(cluster.send(leader, requests.Run, ALL + READ, transaction=began))
+    assert rows_of(reply) == [[0, TOTAL]]
+
+
+@pytest.mark.parametrize("fault", ["cut", "restart"])
+def test_the_parts_of_a_lost_server_run_elsewhere(cluster, fault):
+    leader, lost = cluster.leader(), cluster.follower()
+
+    def fail(step):
+        if step == 10 and fault == "cut":
+            lost.cut = True
+        elif step == 10:
+            cluster.pools[lost.id - 1].tasks.clear()
+            lost.die()
+            lost.start()
+
+    cluster.meanwhile = fail
+    rows, parts = cluster.profiled(leader)
+    assert rows == [[0, TOTAL]] and parts[f"server {lost.id}"] > 0
+    assert fault == "restart" or parts[f"server {lost.id}"] < parts["here"] / 4
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_notes_may_be_lost_and_doubled(cluster, monkeypatch, seed):
+    random, deliver = Random(seed), relay.Relay.deliver
+    for server in cluster.servers.values():
+
+        def unreliable(note, own=server.assembly.parts.relay):
+            for _ in range(random.choice((0, 1, 1, 1, 1, 1, 2))):
+                deliver(own, note)
+
+        monkeypatch.setattr(server.assembly.server, "_on_parts", unreliable)
+    rows, parts = cluster.profiled(cluster.leader())
+    assert rows == [[0, TOTAL]] and len(parts) == 3
+
+
+def test_rows_that_would_crowd_out_raft_are_not_sent(cluster, monkeypatch):
+    monkeypatch.setattr(relay, "BURST_BYTES", 10)
+    rows, parts = cluster.profiled(cluster.leader())
+    assert rows == [[0, TOTAL]] and set(parts) == {"here"}
+
+
+def test_servers_of_the_last_release_get_no_parts(monkeypatch):
+    cluster = PartsCluster(monkeypatch, newest_format=5)
+    rows, parts = cluster.profiled(cluster.leader())
+    assert rows == [[0, TOTAL]] and set(parts) == {"here"}
+
+
+def test_a_terminated_statement_stops_its_parts_everywhere(cluster):
+    leader = cluster.leader()
+
+    def terminate(step):
+        if step == 5:
+            (transaction,) = leader.assembly.executor.transactions.all()
+            assert cluster.held() == 2
+            cluster.send(leader, requests.Terminate, names=[transaction.name])
+
+    cluster.meanwhile = terminate
+    reply = cluster.read(leader, ALL + READ)
+    assert reply.status is Status.FAILED and b"Terminated" in reply.head and not cluster.held()
+    counts = [server.assembly.parts.helper.parts_count for server in cluster.servers.values()]
+    assert any(pool.tasks for pool in cluster.pools)
+    for pool in cluster.pools:
+        while pool.tasks:
+            pool.tasks.popleft()()
+    assert counts == [each.assembly.parts.helper.parts_count for each in cluster.servers.values()]
+
+
+def test_a_helper_drops_the_state_of_a_silent_coordinator(cluster, monkeypatch):
+    monkeypatch.setattr(helper, "SILENT_SECONDS", 1.0)
+    server = cluster.follower()
+    cluster.meanwhile = lambda step: setattr(server, "cut", step >= 5)
+    assert rows_of(cluster.read(server, ALL + READ)) == [[0, TOTAL]]
+    cluster.pass_time(1.1)
+    assert not cluster.held()
