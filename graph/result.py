@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from msgspec import Struct
+
 from rayft.graph.notifications import Notification
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
@@ -31,49 +33,23 @@ _STATISTICS = (
 )
 
 
-class Result:
+class Result(Struct, eq=False):
     """The result of one statement. Rows can be taken once.
 
     ``chunks`` of a read may raise any ``GraphError``: the query runs while it is pulled.
     """
 
-    __slots__ = (
-        "_batches",
-        "_describe",
-        "_notifications",
-        "_vectors",
-        "counters",
-        "fields",
-        "held",
-        "met",
-        "profiled",
-        "query_type",
-    )
-
-    def __init__(
-        self,
-        fields: tuple[str, ...],
-        batches: Iterator[Batch],
-        query_type: str,
-        counters: Counters | None = None,
-        describe: Callable[[], dict[str, Any]] | None = None,
-        profiled: bool = False,
-        vectors: Callable[[int], VectorBatch] | None = None,
-        held: Sequence[Batch] | None = None,
-    ) -> None:
-        self.fields = fields
-        self.query_type = query_type
-        self.counters = counters
-        self._notifications: tuple[Notification, ...] = ()
-        # The notifications of the run itself, which a read adds to while its rows are taken.
-        self.met: Sequence[Notification] = ()
-        # Whether ``plan`` is a profile (with rows) and not only a plan.
-        self.profiled = profiled
-        self._batches = batches
-        # All that ``chunks`` gives, where it is there already.
-        self.held = held
-        self._vectors = vectors
-        self._describe = describe
+    fields: tuple[str, ...]
+    _batches: Iterator[Batch]
+    query_type: str
+    counters: Counters | None = None
+    describe: Callable[[], dict[str, Any]] | None = None  # makes ``plan``
+    profiled: bool = False  # whether ``plan`` is a profile (with rows) and not only a plan
+    vectors: Callable[[int], VectorBatch] | None = None  # serves ``next_vectors``
+    held: Sequence[Batch] | None = None  # all that ``chunks`` gives, where it is there already
+    # The notifications of the run itself, which a read adds to while its rows are taken.
+    met: Sequence[Notification] = ()
+    _notifications: tuple[Notification, ...] = ()
 
     @property
     def notifications(self) -> tuple[Notification, ...]:
@@ -90,7 +66,7 @@ class Result:
 
     def pass_through(self, watch: Callable[[Iterator[Batch]], Iterator[Batch]]) -> None:
         """Route all remaining rows through the generator ``watch``."""
-        self._batches, self._vectors, self.held = watch(self._batches), None, None
+        self._batches, self.vectors, self.held = watch(self._batches), None, None
 
     def next_vectors(self, rows: int) -> VectorBatch:
         """The rows that ``chunks`` would give next, or more of them, but about ``rows`` at most.
@@ -98,7 +74,7 @@ class Result:
         Columns of booleans, numbers and strings are vectors where the engine has them as such.
         Raises ``StopIteration`` at the end, and what ``chunks`` raises.
         """
-        return next(self._batches) if self._vectors is None else self._vectors(rows)
+        return next(self._batches) if self.vectors is None else self.vectors(rows)
 
     def rows(self) -> list[tuple[Any, ...]]:
         """All rows that are left, as tuples: for small results and tests."""
@@ -110,7 +86,7 @@ class Result:
     @property
     def plan(self) -> dict[str, Any] | None:
         """The plan for EXPLAIN and PROFILE; of a PROFILE it is complete after the last row."""
-        return None if self._describe is None else self._describe()
+        return None if self.describe is None else self.describe()
 
     @property
     def statistics(self) -> dict[str, Any]:

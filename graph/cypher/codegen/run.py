@@ -15,6 +15,7 @@ from itertools import chain
 from operator import attrgetter
 from typing import Any, cast
 
+from msgspec import Struct
 from neo4j.time import DateTime
 
 from rayft.graph.cypher.expressions.basic import property_of
@@ -75,44 +76,29 @@ class _CountingBudget(Budget):
         super()._count(size_bytes)
 
 
-class FunctionRun:
+class FunctionRun(Struct, eq=False):
     """The state of one run of a generated function, apart from its local variables."""
 
-    __slots__ = (
-        "_begun",
-        "_context",
-        "_granted",
-        "_limits",
-        "_new_context",
-        "_steps_max",
-        "_time_budget",
-        "graph",
-        "steps",
-        "work",
-    )
+    graph: GraphReads  # a root or an ``Overlay``
+    _limits: QueryLimits
+    _steps_max: int
+    # Is called at most once, when a function or an operator needs a context.
+    _new_context: Callable[[], Context]
+    steps: int = FIRST_STEPS  # used or granted so far
+    _granted: int = FIRST_STEPS
+    _context: Context | None = None
+    _work: Work | None = None
+    _begun: float | None = None
 
-    def __init__(
-        self,
-        graph: GraphReads,
-        limits: QueryLimits,
-        steps_max: int,
-        new_context: Callable[[], Context],
-    ) -> None:
-        """Start a run on ``graph``, which is a root or an ``Overlay``.
+    def __post_init__(self) -> None:
+        self._steps_max = min(self._steps_max, self._limits.memory_bytes_max // _STEP_BYTES)
 
-        ``new_context`` is called at most once, when a function or an operator needs a context.
-        """
-        self.graph = graph
-        self._limits = limits
-        self._time_budget = Budget(limits)
-        self._steps_max = min(steps_max, limits.memory_bytes_max // _STEP_BYTES)
-        self._new_context = new_context
-        self._context: Context | None = None
-        self._begun: float | None = None
-        self._granted = FIRST_STEPS
-        self.steps = FIRST_STEPS  # used or granted so far
-        # Shared by all walks through nested values, so that large values end the run.
-        self.work = Work(fall_back)
+    @property
+    def work(self) -> Work:
+        """The count that all walks through nested values share, so that large ones end the run."""
+        if self._work is None:
+            self._work = Work(fall_back)
+        return self._work
 
     def end(self) -> None:
         """Drop the context, which refers to this run. The cycle would keep ``graph`` in memory."""
@@ -121,8 +107,12 @@ class FunctionRun:
     # limits
 
     def check_limits(self) -> None:
-        """Raise ``LimitError`` if the time is up or the statement was terminated."""
-        self._time_budget.check()
+        """Fall back if the time is up or the statement was terminated. The operators say which."""
+        limits = self._limits
+        if limits.deadline_s is not None and limits.clock and limits.clock() > limits.deadline_s:
+            raise FallbackError
+        if limits.cancelled is not None and limits.cancelled():
+            raise FallbackError
 
     def refill(self, left: int) -> int:
         """Grant the function more steps, after its counter has fallen to ``left``, below zero."""
@@ -133,7 +123,7 @@ class FunctionRun:
     def take_time(self, steps: int) -> None:
         """Count steps, check the deadline, and fall back if the run has taken too long."""
         self.spend(steps)
-        self._time_budget.check()
+        self.check_limits()
         clock = self._limits.clock
         if clock is not None:
             if self._begun is None:
