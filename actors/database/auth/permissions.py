@@ -7,7 +7,7 @@ use it; two threads may work out the same answer, which does no harm.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Hashable, Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from fnmatch import translate
 from functools import cached_property, lru_cache
 from typing import Final
@@ -44,8 +44,6 @@ class Allowed:
     def __init__(self, privileges: Iterable[Privilege], *, is_branch: bool = False) -> None:
         self._is_branch = is_branch
         self.privileges = frozenset(privileges)
-        # The guard notes here what it has allowed, so that it need not check that again.
-        self.passed: set[Hashable] = set()
         self._granted: dict[PrivilegeAction, set[str]] = {}
         self._denied: dict[PrivilegeAction, set[str]] = {}
         for privilege in self.privileges:

@@ -18,6 +18,7 @@ was removed or suspended since.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from typing import Any, NamedTuple
 
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.auth.permissions import Allowed, Permissions
@@ -66,18 +67,13 @@ _OF_QUERIES = frozenset({requests.Begin, requests.Run, requests.Pull, requests.C
 _ADMITTED_MAX = 50_000
 
 
-class _Admitted:
-    """The logins that have passed the guard with one state of the users; a cache.
+class _Admitted(NamedTuple):
+    """One state of the users and the directory, and the checks that have passed in it."""
 
-    Tokens and impersonations are checked anew with each request.
-    """
-
-    def __init__(self, users: Users, directory: Directory | None = None) -> None:
-        self.users = users
-        self.directory = directory  # as of the same log index
-        self.logins: set[int] = set()  # may send ``_OF_QUERIES``
-        # By login and number of a database. An altered database has another record.
-        self.allowed: dict[tuple[int, int], tuple[DatabaseRecord, Allowed]] = {}
+    users: Users
+    directory: Directory | None  # as of the same log index
+    # By who has asked, and for what: the record of the database, since an altered one has another.
+    passed: dict[tuple[Any, ...], DatabaseRecord | None]
 
     def allowed_to(self, user: User, database: DatabaseRecord | None) -> Allowed:
         """What a user may do in a database, by the names that it had in this state.
@@ -88,15 +84,10 @@ class _Admitted:
             database = self.directory.numbered(database.number) or database
         return _allowed(self.users.permissions(user), user, database)
 
-    def in_database(self, request: Request, database: DatabaseRecord) -> Allowed | None:
-        found = self.allowed.get((request.login, database.number))
-        return found[1] if found and found[0] is database and not request.impersonated else None
-
-    def add(self, request: Request, database: DatabaseRecord, allowed: Allowed) -> None:
-        if len(self.allowed) >= _ADMITTED_MAX:
-            self.allowed.clear()
-        if _is_plain(request):
-            self.allowed[request.login, database.number] = database, allowed
+    def add(self, key: tuple[Any, ...], database: DatabaseRecord | None = None) -> None:
+        if len(self.passed) >= _ADMITTED_MAX:
+            self.passed.clear()
+        self.passed[key] = database
 
 
 class Guard:
@@ -111,12 +102,12 @@ class Guard:
         self.users = Users()
         self.version = 0  # rises with each change of the users or the directory
         self._index = 0
-        self._admitted = _Admitted(self.users)
+        self._admitted = _Admitted(self.users, None, {})
 
     def set_users(self, users: Users, index: int, directory: Directory | None = None) -> None:
         """Replace the users and roles by those as of the log index ``index``."""
         if users is not self.users or directory is not self._admitted.directory:
-            self.users, self._admitted = users, _Admitted(users, directory)
+            self.users, self._admitted = users, _Admitted(users, directory, {})
             self.version += 1
         self._index = index
 
@@ -124,9 +115,10 @@ class Guard:
 
     def check(self, request: Request) -> None:
         """Check that a request's user may send a request of this kind."""
-        admitted, login = self._admitted, request.login
-        passes = login == CLUSTER or (login in admitted.logins and type(request) in _OF_QUERIES)
-        if passes and not request.impersonated:
+        if request.login == CLUSTER and not request.impersonated:
+            return
+        admitted, who = self._admitted, (request.login, request.token_user, request.impersonated)
+        if who in admitted.passed and type(request) in _OF_QUERIES:
             return
         users = admitted.users
         for need in needs_of(request):
@@ -140,8 +132,7 @@ class Guard:
             _check_password(request, user)
             if users.permissions(user).is_empty:
                 raise _forbidden("This needs a role with privileges", user, users)
-            if _is_plain(request):
-                admitted.logins.add(login)
+            admitted.add(who)
             if isinstance(need, PrivilegeAction) and DEFINITIONS[need].scope is Scope.DBMS:
                 self.require(request, need)
             elif need is Right.ADMINISTER:
@@ -176,7 +167,7 @@ class Guard:
             self.authorize(request, database, need)
         elif isinstance(need, PrivilegeAction):
             self.require(request, need, database)
-        if type(request) is requests.StorageInfo and not self._sees_all(request, database):
+        if type(request) is requests.StorageInfo and not self._allowed(request, database).sees_all:
             raise GraphError("The sizes of the graph are hidden.", code=codes.FORBIDDEN)
 
     def authorize(
@@ -190,23 +181,18 @@ class Guard:
         if request.login == CLUSTER and not request.impersonated:
             return
         admitted = self._admitted
-        known = admitted.in_database(request, database)
-        if known is not None and (need, name) in known.passed:
+        key = request.login, request.token_user, request.impersonated, database.number, need, name
+        if admitted.passed.get(key) is database:
             return
         users = admitted.users
         user = self._user(request, users)
         _check_password(request, user)
         allowed = admitted.allowed_to(user, database)
-        if database is not SYSTEM:
-            admitted.add(request, database, allowed)
-            if (need, name) in allowed.passed:
-                return
         for action, about in actions_for(need, name):
             # The database "system" has no graph, and is open to all.
             if database is not SYSTEM or DEFINITIONS[action].scope is not Scope.DATABASE:
                 self._require(users, user, allowed, action, about, database, name)
-        if database is not SYSTEM:
-            allowed.passed.add((need, name))
+        admitted.add(key, database)
 
     @staticmethod
     def check_same_user(request: Request, first: Request) -> None:
@@ -279,8 +265,7 @@ class Guard:
         """What a request's user may see and change in a graph; None for everything."""
         if database is SYSTEM or _is_cluster(request):
             return None
-        known = self._admitted.in_database(request, database)
-        return (known or self._allowed(request, database)).restrictions
+        return self._allowed(request, database).restrictions
 
     def may(
         self,
@@ -350,22 +335,12 @@ class Guard:
         except NotLeader:
             return None
         except GraphError:
-            return terminated if self._is_over(request) else None
+            return terminated if self._allowed(request, None) is _NOTHING else None
         now = _allowed(users.permissions(user), user, database)
         had = _allowed(before.permissions(earlier), earlier, database)
         return _privilege_lost if now.is_narrower_than(had) else None
 
     # ----------------------------------------------------------------- users
-
-    def _is_over(self, request: Request) -> bool:
-        try:
-            self._user(request, self.users)
-        except GraphError:
-            return True
-        return False
-
-    def _sees_all(self, request: Request, database: DatabaseRecord) -> bool:
-        return self._allowed(request, database).sees_all
 
     def _allowed(self, request: Request, database: DatabaseRecord | None) -> Allowed:
         """What a request's user may do; nothing if the request has no valid user."""
@@ -412,11 +387,6 @@ _NOTHING = Allowed(())
 
 def _is_cluster(request: Request) -> bool:
     return request.login == CLUSTER and not request.impersonated
-
-
-def _is_plain(request: Request) -> bool:
-    """Whether a request's login alone says who its user is."""
-    return request.token_user is None and not request.impersonated
 
 
 def _logged_in(request: Request, users: Users) -> User | None:
