@@ -61,7 +61,7 @@ _ERASURE = "create_nodes update_node take_checkpoint delete_node erase_deleted_d
 
 @mutation(_DAMAGE)
 def damage_ends_the_server(patch: MonkeyPatch) -> None:
-    patch.setattr(Assembly, "_on_missing", lambda self, _, what: self._on_damage(what))
+    patch.setattr(Assembly, "on_missing", lambda self, _, what: self.on_damage(what))
 
 
 @mutation(_DAMAGE)

@@ -472,7 +472,7 @@ class Databases:
     Only the state machine's thread changes it. Any thread may look up a database.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, damage_error: Callable[[int], DamageError]) -> None:
         self.cluster_id = ""  # empty until the log has named the cluster
         self.directory = Directory()
         self.system = Database(SYSTEM, self)  # always empty
@@ -483,9 +483,7 @@ class Databases:
         self.unsaved: dict[int, Database | None] = {}
         self.pasts = Pasts()
         self.suspended: set[int] = set()
-        self.damage_error: Callable[[int], DamageError] = lambda _: DamageError(
-            "This database is damaged."
-        )
+        self.damage_error = damage_error  # for a suspended one, by its number
         self.restored_count = 0
         self.open: dict[Database, None] = {}  # an ordered set
         self.branched: dict[Database, None] = {}  # likewise, those that have had branches

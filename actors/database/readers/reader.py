@@ -44,7 +44,7 @@ from rayft.actors.database.readers.messages import (
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Backup, Begin
 from rayft.actors.database.storage.backup_file import LogPlace
-from rayft.actors.database.storage.damage import UnderRepair
+from rayft.actors.database.storage.damage import Keeper, UnderRepair
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.graph.errors import CorruptionError
@@ -65,7 +65,7 @@ class _Worker(Protocol):
     def submit(self, task: Task) -> None: ...
 
 
-class Reader:
+class Reader(Keeper):
     """One reader, with all effects passed in. One thread at a time calls ``receive``.
 
     Args:
@@ -83,8 +83,7 @@ class Reader:
         new_worker: Callable[[Callable[[], float]], _Worker],
         new_engine: NewEngine,
     ) -> None:
-        snapshots = SnapshotStore(disk, read_only=True)
-        snapshots.blocks.damage.on_missing = self._on_damage
+        snapshots = SnapshotStore(disk, read_only=True, keeper=self)
         self.follower = LogFollower(snapshots)
         self.executor = Executor(runtime, lambda *_: None, self._run_short, settings, new_engine)
         self._backups = Backups(self.executor)
@@ -126,7 +125,7 @@ class Reader:
         else:
             self._on_tick(message)
 
-    def _on_damage(self, name: bytes, what: str) -> NoReturn:
+    def on_missing(self, name: bytes, what: str) -> NoReturn:
         self._send(Damaged(name))
         raise UnderRepair(f"The server's data directory is damaged: {what}.")
 

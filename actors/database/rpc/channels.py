@@ -67,6 +67,9 @@ ACKNOWLEDGE_MESSAGES = 32
 # Replies that a gateway leaves unread; it is told of further ones that they are lost.
 UNREAD_BYTES_MAX = 32 * 2**20
 
+# Takes connections from other Ray clusters, and what proves that they may call.
+Bridge = tuple[Callable[[Connection], None], bytes]
+
 _UNREADABLE = "a channel carries what cannot be read"
 
 
@@ -148,8 +151,7 @@ class Channels:
         self._poller = poller
         self._resend = resend
         self.secret = secrets.token_bytes(SECRET_BYTES)
-        # Takes connections from other Ray clusters, and what proves that they may call.
-        self.switchboard: tuple[Callable[[Connection], None], bytes] | None = None
+        self._switchboard: Bridge | None = None
         # Takes the connection of the reader with a number, and must release it.
         self.serve_reader: Callable[[int, Connection], None] = lambda _, one: one.release()
         self.endpoints: tuple[str, ...] = ()
@@ -227,8 +229,9 @@ class Channels:
 
     # ----------------------------------------------------------------- listening
 
-    def listen(self, host: str, port: int) -> None:
+    def listen(self, host: str, port: int, switchboard: Bridge | None = None) -> None:
         """Listen for processes of this host, and, if there is a port, of others."""
+        self._switchboard = switchboard
         if not hasattr(socket, "MSG_DONTWAIT"):  # Windows: Ray calls have to do
             return
         if HAS_UNIX_SOCKETS:
@@ -331,9 +334,9 @@ class Channels:
             self._poller.add(connection, _cutter(self._take_from_server), connection.release)
         elif greeting.caller is Caller.READER:
             self.serve_reader(greeting.sender, connection)
-        elif self.switchboard is not None and greeting.caller is Caller.BRIDGE:
+        elif self._switchboard is not None and greeting.caller is Caller.BRIDGE:
             try:
-                self.switchboard[0](connection)
+                self._switchboard[0](connection)
             except ValueError as error:
                 log.error(_UNREADABLE, error=str(error))
             finally:
@@ -351,9 +354,9 @@ class Channels:
         greeting = Greeting.decode(connection.receive_exactly(GREETING_BYTES))
         secret = self.secret
         if greeting.caller is Caller.BRIDGE:
-            if self.switchboard is None:
+            if self._switchboard is None:
                 raise HandshakeError("calls from other Ray clusters are not taken yet")
-            secret = self.switchboard[1]
+            secret = self._switchboard[1]
         answer = greeting.answer(secret)
         connection.send(answer)
         greeting.check(secret, answer, connection.receive_exactly(CONFIRMATION_BYTES))

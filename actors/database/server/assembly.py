@@ -39,6 +39,7 @@ from rayft.actors.database.server.event_loop import RaftServer
 from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox, RunStep
 from rayft.actors.database.server.preferred_leader import PreferredLeader
 from rayft.actors.database.server.reclaimer import Reclaimer, servers_on_host
+from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.upkeep import Upkeep
 from rayft.actors.database.server.scrubber import Scrubber
 from rayft.actors.database.server.server_settings import ServerSettings
@@ -55,7 +56,7 @@ from rayft.actors.database.state_machine.without_graph.quarantine import (
     resume,
 )
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine, WitnessReplica
-from rayft.actors.database.storage.damage import DamageError, raise_damage
+from rayft.actors.database.storage.damage import DamageError, Keeper
 from rayft.actors.database.storage.data_directory import Identity
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
@@ -132,10 +133,10 @@ class Surroundings(Runtime):
     cores: int = 1  # that the servers of this machine may use together
 
 
-class Assembly:
+class Assembly(Keeper):
     """The parts of one server. ``turn`` belongs to the server loop.
 
-    The assembly is also the state machine's ``Host``.
+    The assembly is also the state machine's ``Host``, and the ``Keeper`` of its files.
 
     Raises:
         DirectoryRefused, CorruptionError: the directory cannot be used; nothing was changed.
@@ -165,10 +166,11 @@ class Assembly:
         self._unheard_announced: Any = None
         self._unheard_due = False  # once for each sweep, since it takes some time to find out
         self._reporting = threading.Lock()  # of damage, which two threads may find at once
+        self._repairer: Repairer | None = None  # until the directory has been opened
         unarchived = self._open()
         self._build(inform)
         self.server.unarchived = unarchived
-        self._watch_files()
+        self._repairer = self.upkeep.repairer
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
         # Writes go first, so that the followers and the disk work beside the small statements.
@@ -193,10 +195,14 @@ class Assembly:
         newest = self.settings.newest_format
         self.is_witness = self.directory.identity.witness
         self.snapshots = SnapshotStore(
-            disk, clock=self._around.clock, newest_format=newest, has_graphs=not self.is_witness
+            disk,
+            clock=self._around.clock,
+            newest_format=newest,
+            has_graphs=not self.is_witness,
+            keeper=self,
         )
         self.case = resume(disk, self.snapshots)
-        self.replica = WitnessReplica(newest) if self.is_witness else Replica(newest)
+        self.replica = (WitnessReplica if self.is_witness else Replica)(newest, self)
         try:
             mark, membership = self._load_state()
             recovered = stored.salvage(mark)
@@ -257,8 +263,7 @@ class Assembly:
                 files = self._around.neighbours
                 saved, graphs = files.saved if files else None, self.replica.loads_graphs
                 meta, roots = self.snapshots.read(name, saved, graphs=graphs)
-                if meta.log_format >= formats.REPAIR:
-                    self.snapshots.blocks.damage.on_missing = raise_damage
+                self.may_lack_blocks = meta.log_format >= formats.REPAIR
                 self.replica.restore(meta, roots)
                 return SnapshotMark(meta.index, meta.term), meta.decoded_membership()
             except DamageError as error:  # in the upload of a restore
@@ -289,46 +294,55 @@ class Assembly:
         open_case(disk, Divergence(meta.index, meta.index, damage), self._time())
         self.case = resume(disk, self.snapshots)
 
-    def _watch_files(self) -> None:
-        """Set up the repair of the damage that is found from now on."""
-        blocks = self.snapshots.blocks
-        self.upkeep = Upkeep(
-            self.machine_thread,
-            self.snapshots,
-            self._around.spawn,
-            self._other_members,
-            lambda: [server for server, _ in self._links.connected()],
-        )
-        self.snapshots.on_damage = self._on_damage
-        blocks.damage.on_missing, blocks.damage.on_rot = self._on_missing, self._on_rot
-        self.replica.restore_parts.offer = blocks.offer
+    def _new_upkeep(self, thread: MachineThread) -> Upkeep:
+        def connected() -> list[int]:
+            return [server for server, _ in self._links.connected()]
+
+        return Upkeep(thread, self.snapshots, self._around.spawn, self._other_members, connected)
 
     def _other_members(self) -> set[int]:
         return {member.server_id for member in self.core.membership.members} - {self.server_id}
 
-    def _on_missing(self, name: bytes, what: str) -> NoReturn:
+    def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
+        self.snapshots.blocks.offer(name, data)
+
+    def error_of(self, database: int) -> DamageError:
+        return self._repairer.error_of(database) if self._repairer else super().error_of(database)
+
+    def may_have_last_copy(self) -> bool:
+        return self._repairer is not None and self._repairer.may_have_last_copy()
+
+    def holds_log(self) -> bool:
+        return self._repairer is not None and self._repairer.holds_log()
+
+    def on_missing(self, name: bytes, what: str) -> NoReturn:
         """Have a damaged block repaired, which any thread may have found."""
+        if self._repairer is None:
+            super().on_missing(name, what)
         is_too_early = self.replica.format < formats.REPAIR and self._other_members()
         if is_too_early or not self.machine.has_graph:
-            self._on_damage(what)
-        self.upkeep.repairer.on_missing(name, what)
+            self.on_damage(what)
+        self._repairer.on_missing(name, what)
 
-    def _on_rot(self, what: str) -> None:
+    def on_rot(self, what: str) -> None:
         """Restart, because memory may hold what was read of a block after it went bad."""
-        self._around.fail(Restart(f"{what}, and was in use"))
+        if self._repairer is not None:
+            self._around.fail(Restart(f"{what}, and was in use"))
 
-    def _on_damage(self, what: str) -> NoReturn:
+    def on_damage(self, what: str) -> NoReturn:
         """Act on damage that no copy of a block repairs: go to quarantine, if that can help.
 
         A server without another voter goes on, and fails the work that needs the file.
         """
+        if self._repairer is None:
+            super().on_damage(what)
         log.critical("a file of the newest snapshot is damaged", reason=what)
         if set(self.core.membership.voters) - {self.server_id}:
             index = self.core.log.snapshot.index
             with self._reporting:
                 self.diverged(Divergence(index, index, what))
             self._around.fail(Diverged(what))
-        self.upkeep.repairer.beyond_repair = what
+        self._repairer.beyond_repair = what
         raise DamageError(
             f"The data directory of server {self.server_id} is damaged: {what}. No other server "
             "has a copy. Restore a backup into a new cluster."
@@ -386,6 +400,7 @@ class Assembly:
             self.snapshots,
             mailbox,
             around.fail,
+            new_upkeep=self._new_upkeep,
             threshold=settings.log_size_snapshot_threshold,
             snapshot_index=self.replica.applied_index,
             spawn=around.spawn,
@@ -395,6 +410,7 @@ class Assembly:
             server_id=settings.server_id,
             neighbours=around.neighbours,
         )
+        self.upkeep = self.machine_thread.upkeep
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
         self.log_thread = LogThread(self.wal, self.snapshots, mailbox, self.machine_thread.install)

@@ -1,9 +1,9 @@
 """The thread of the server loop: it waits for sockets, the mailbox and the timer, and takes turns.
 
-The log's steps wait for the disk, so a spare thread runs them. All other steps run in the loop.
+The log's steps wait for the disk, so they have a thread of their own. All others run in the loop.
 Nobody knows beforehand which of them is long: a trigger may block, and an entry may have a million
 rows. So a step that outlasts ``PATIENCE_SECONDS`` keeps its thread, and a spare thread goes on with
-the loop, as Go's scheduler does with a blocked system call. The step's lane waits for its end.
+the loop, as in Go's scheduler after a blocked system call. The step's lane waits for its end.
 """
 
 from __future__ import annotations
@@ -56,7 +56,11 @@ class ServerLoop:
         self._fail = fail
         self._ended = ended
         self._jobs: queue.SimpleQueue[Task | None] = queue.SimpleQueue()  # for the spare threads
-        self._threads = [new_thread("server", self._serve) for _ in range(len(mailbox.lanes) + 1)]
+        self._syncs: queue.SimpleQueue[Task | None] = queue.SimpleQueue()  # for the log's thread
+        # One thread for the loop, one for a long step of each other lane, and the log's.
+        lanes = mailbox.lanes
+        self._threads = [new_thread("server", partial(self._serve, self._jobs)) for _ in lanes]
+        self._threads.append(new_thread("log", partial(self._serve, self._syncs)))
         self._lock = threading.Lock()  # of the rest
         self._began = threading.Condition(self._lock)
         self._step: Lane | None = None  # whose step the loop's thread is running
@@ -78,6 +82,7 @@ class ServerLoop:
         deadline = time.monotonic() + STOP_SECONDS_MAX
         for _ in self._threads:
             self._jobs.put(None)
+        self._syncs.put(None)
         for thread in self._threads:
             thread.join(max(deadline - time.monotonic(), 0.0))
         if is_sound and not self.is_running():
@@ -87,8 +92,8 @@ class ServerLoop:
         """Whether any thread of the loop has not ended."""
         return any(thread.is_alive() for thread in self._threads)
 
-    def _serve(self) -> None:
-        for job in iter(self._jobs.get, None):
+    def _serve(self, jobs: queue.SimpleQueue[Task | None]) -> None:
+        for job in iter(jobs.get, None):
             self._guard(job)
 
     def _guard(self, job: Callable[[], object]) -> None:
@@ -112,7 +117,7 @@ class ServerLoop:
 
     def _run_step(self, lane: Lane, finish: Finish) -> bool:
         if lane is self._mailbox.log:
-            self._jobs.put(partial(lane.run, finish))
+            self._syncs.put(partial(lane.run, finish))
             return True
         with self._lock:
             self._step, self._began_at = lane, time.monotonic()

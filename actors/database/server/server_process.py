@@ -17,6 +17,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
+import psutil
 import ray
 from ray.exceptions import RayError
 
@@ -179,9 +180,10 @@ class ServerProcess:
             lambda: self._description() if self._incarnation else None,
             self._transport.gateways,
         )
-        self._channels.switchboard = switchboard.serve, bridge_secret()
         host = str(ray.util.get_node_ip_address())  # type: ignore[no-untyped-call]
-        self._channels.listen(host, self._settings.channel_port)
+        self._channels.listen(
+            host, self._settings.channel_port, (switchboard.serve, bridge_secret())
+        )
         self._incarnation = self._directory.identity.incarnation
 
     def stop(self, hand_over: bool = False) -> None:
@@ -352,7 +354,7 @@ class ServerProcess:
         while not self._stopping.wait(0.5):
             self._assembly.sweep()
             self._channels.sweep()
-            if not _alive(self._settings.supervisor_pid):
+            if not psutil.pid_exists(self._settings.supervisor_pid):
                 log.warning("the supervisor is gone: stopping")
                 os._exit(0)
 
@@ -389,13 +391,3 @@ class ServerProcess:
 
 def _left_text(server_id: int) -> str:
     return removed_text(server_id, "the directory where it was")
-
-
-def _alive(pid: int) -> bool:
-    try:
-        os.kill(pid, 0)
-    except ProcessLookupError:
-        return False
-    except PermissionError:
-        return True
-    return True

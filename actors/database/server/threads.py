@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import threading
 import time
+from collections import deque
 from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
+from typing import TYPE_CHECKING
 
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DirectoryRefused, NoDiskRoom, Restart
@@ -19,7 +21,6 @@ from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.peer_messages import ImageChunk, ImageWanted, Note, SendNote
 from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.server.adoption import Adoption
-from rayft.actors.database.server.backlog import READ_RUN_BYTES_MAX, RUN_BYTES_MAX, Backlog
 from rayft.actors.database.server.mailbox import Mailbox
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.without_graph.witness import WitnessMachine
@@ -29,6 +30,7 @@ from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.database.storage.roots import Roots
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore, mark_of
 from rayft.actors.database.storage.wal import WriteAheadLog
+from rayft.actors.raft.election import UNAPPLIED_MAX
 from rayft.actors.raft.errors import CodecError
 from rayft.actors.raft.messages import (
     Entry,
@@ -50,9 +52,19 @@ from rayft.actors.raft.ready import (
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.vectors import VectorIndex
 
-__all__ = ["LogThread", "MachineThread", "Observer", "start_thread"]
+if TYPE_CHECKING:
+    from rayft.actors.database.server.repair.upkeep import Upkeep
+
+__all__ = ["LogThread", "MachineThread", "start_thread"]
 
 
+# A follower applies entries that nobody waits for in runs of this size. A new leader must apply
+# the last one first, in some 50 ms.
+RUN_BYTES_MAX = 64 * 1024
+# The same on a server that answers reads, which wait for the run.
+READ_RUN_BYTES_MAX = 8 * 1024
+# With more, the server would count as busy in an election.
+RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 # The delay after the last append before the commit index is written by itself.
 NOTE_SECONDS = 0.1
 # A piece of an image for a server in quarantine: as large as Raft's own for snapshots.
@@ -170,17 +182,10 @@ class LogThread:
     def read_chunk(self, wanted: SnapshotWanted) -> None:
         def task() -> None:
             name = self._snapshots.lend(wanted.peer, wanted.index, wanted.term)
-            if name is None:
-                return
-            index, term = mark_of(name)
-            offset = wanted.offset if (index, term) == (wanted.index, wanted.term) else 0
-            try:
-                data = self._snapshots.chunk(name, offset, wanted.max_bytes)
-                total = self._snapshots.size(name)
-            except (FileNotFoundError, CorruptionError):
-                return  # it was found to be of no use; the peer asks again
-            last = offset + len(data) == total
-            self._post(SnapshotChunkRead(wanted.peer, index, term, offset, data, last, total))
+            if name is not None and (chunk := self._read(name, wanted, wanted.max_bytes)):
+                index, term, offset, total, data = chunk
+                last = offset + len(data) == total
+                self._post(SnapshotChunkRead(wanted.peer, index, term, offset, data, last, total))
 
         self._lane.submit(task)
 
@@ -191,37 +196,25 @@ class LogThread:
             name = self._snapshots.lend(peer, wanted.index, wanted.term)
             if name is None or mark_of(name)[0] < wanted.at_least:
                 on_missing(wanted.at_least)
-                return
-            index, term = mark_of(name)
-            offset = wanted.offset if (index, term) == (wanted.index, wanted.term) else 0
-            try:
-                data = self._snapshots.chunk(name, offset, IMAGE_CHUNK_BYTES)
-                total = self._snapshots.size(name)
-            except (FileNotFoundError, CorruptionError):
-                return  # as above
-            self._post(SendNote(peer, ImageChunk(index, term, offset, total, data)))
+            elif chunk := self._read(name, wanted, IMAGE_CHUNK_BYTES):
+                self._post(SendNote(peer, ImageChunk(*chunk)))
 
         self._lane.submit(task)
 
+    def _read(
+        self, name: str, wanted: SnapshotWanted | ImageWanted, size: int
+    ) -> tuple[int, int, int, int, bytes] | None:
+        """An ``ImageChunk``'s fields; None if the file is of no use. The peer asks again."""
+        index, term = mark_of(name)
+        offset = wanted.offset if (index, term) == (wanted.index, wanted.term) else 0
+        try:
+            data = self._snapshots.chunk(name, offset, size)
+            return index, term, offset, self._snapshots.size(name), data
+        except (FileNotFoundError, CorruptionError):
+            return None
+
     def compact(self, keep_from: int) -> None:
         self._lane.submit(lambda: self._wal.compact(keep_from))
-
-
-class Observer:
-    """Is told what the state machine's thread does (``repair/upkeep.py``). This one ignores it."""
-
-    def applied(self, entries: Sequence[Entry]) -> None: ...
-
-    def saved(self, index: int) -> None: ...
-
-    def restored(self, index: int) -> None: ...
-
-    def on_note(self, peer: int, note: RepairNote) -> None: ...
-
-    def on_unsavable(self, graph: int) -> None: ...
-
-    def holds_checkpoint(self, *, is_needed: bool) -> bool:
-        return False
 
 
 class MachineThread:
@@ -239,6 +232,7 @@ class MachineThread:
         mailbox: Mailbox,
         on_failure: Callable[[BaseException], None],
         *,
+        new_upkeep: Callable[[MachineThread], Upkeep],
         threshold: int,
         snapshot_index: int,
         spawn: Callable[[str, Task], None] = start_thread,
@@ -249,7 +243,6 @@ class MachineThread:
         neighbours: NeighbourFiles | None = None,
     ) -> None:
         self.machine = machine
-        self.observer = Observer()
         self.saved_indexes = neighbours.saved if neighbours else None
         self._neighbours = neighbours
         self._neighbours_at = 0.0  # when to look whether one is worth saving; inf: one is saved
@@ -275,7 +268,8 @@ class MachineThread:
         self._pause = pause
         self._has_image = newest is not None and not snapshots.meta(newest).is_checkpoint
         self._applied_at = clock()
-        self._backlog = Backlog()
+        self._run: deque[Entry] = deque()  # the loop appends, and a task of the lane removes
+        self._run_bytes = 0
         self._long_seconds = 0.0  # of long writes, which are counted as work already
         self.is_short = False  # of memory: checkpoints come sooner, and do not pause
         self.saved_count = 0
@@ -284,24 +278,26 @@ class MachineThread:
         self._paused_seconds = 0.0  # in the snapshot that is being written
         databases = machine.replica.databases
         self.adoption = Adoption(databases, snapshots.blocks, self.lane.submit, clock)
+        self.upkeep = new_upkeep(self)
 
     # ----------------------------------------------------------------- server.Machine
 
     def apply(self, entries: Sequence[Entry]) -> None:
-        if not self.machine.may_put_off(entries):
-            self._backlog.close()
-            self.lane.submit(partial(self._apply, entries))
-            return
+        """Add entries to the run that is applied next; at once if it is full or awaited."""
+        run = self._run
+        self._run_bytes = sum([len(entry.data) for entry in entries], self._run_bytes if run else 0)
+        run += entries
         bytes_max = READ_RUN_BYTES_MAX if self.machine.reading.is_in_use else RUN_BYTES_MAX
-        if (take := self._backlog.add(entries, bytes_max)) is not None:
-            self.lane.submit_later(lambda: self._apply(take()))
-        # The run is full, or a read has begun to wait just now.
-        if not (self._backlog.is_open and self.machine.may_put_off(())):
+        has_room = self._run_bytes < bytes_max and len(run) < RUN_ENTRIES_MAX
+        self.lane.submit_later(partial(self._apply, run))
+        # Asked last, so that a read which begins to wait meanwhile finds the task in the lane.
+        if not (has_room and self.machine.may_put_off(entries)):
+            self._run = deque()
             self.lane.submit(lambda: None)
 
-    def _apply(self, entries: Sequence[Entry]) -> None:
+    def _apply(self, run: deque[Entry]) -> None:
         """Apply entries; singly while a snapshot waits for the end of a large transaction."""
-        done = 0
+        entries, done = [run.popleft() for _ in range(len(run))], 0
         while done < len(entries):
             some = entries[done : done + 1] if self._awaits_whole else entries[done:]
             started, done = self._thread_time(), done + len(some)
@@ -309,7 +305,7 @@ class MachineThread:
             self._applied_at = self._clock()
             self._compaction.work_seconds += self._thread_time() - started
             self._compaction.applied(some)
-            self.observer.applied(some)
+            self.upkeep.applied(some)
             self._maybe_save()
 
     def turn(self) -> float:
@@ -322,7 +318,7 @@ class MachineThread:
         return wait
 
     def role_changed(self, state: SoftState) -> None:
-        self._backlog.close()
+        self._run = deque()  # later entries must not overtake this task
         self.lane.submit(lambda: self.machine.role_changed(state))
 
     def proposal_refused(self, token: int, reason: RefusalReason) -> None:
@@ -336,7 +332,7 @@ class MachineThread:
 
     def on_peer_note(self, peer: int, note: Note) -> None:
         if isinstance(note, RepairNote):
-            self.lane.submit(partial(self.observer.on_note, peer, note))
+            self.lane.submit(partial(self.upkeep.repairer.on_note, peer, note))
         else:
             self.lane.submit(partial(self.machine.on_peer_note, peer, note))
 
@@ -437,7 +433,7 @@ class MachineThread:
         if self._saving or not (wanted or self._compaction.due):
             return
         is_needed = compaction.is_overdue or self.is_short or compaction.lacks(self._needed)
-        if self.observer.holds_checkpoint(is_needed=is_needed):
+        if self.upkeep.repairer.holds_checkpoint(is_needed=is_needed):
             return
         if not self._snapshots.has_room():
             if not self._snapshot_did_not_fit:
@@ -480,7 +476,7 @@ class MachineThread:
         except CorruptionError as error:
             log.error("no snapshot is taken", reason=error.message)
             if isinstance(error, DamageError) and error.graph is not None:
-                self.lane.submit(partial(self.observer.on_unsavable, error.graph))
+                self.lane.submit(partial(self.upkeep.repairer.on_unsavable, error.graph))
             self.lane.submit(partial(self._given_up, 0))
         except BaseException as error:
             self._on_failure(error)
@@ -533,7 +529,7 @@ class MachineThread:
             log.error("dropped log entries that were not archived", archived=archiving.lost)
         membership = meta.decoded_membership()
         self._post(SnapshotSaved(meta.index, meta.term, keep_from, membership))
-        self.observer.saved(meta.index)
+        self.upkeep.saved(meta.index)
         if self._ending:
             self._maybe_save()  # the one that was under way may be older than what is wanted
             if not self._saving:
@@ -595,7 +591,7 @@ class MachineThread:
                 self._snapshots.remove(name)  # or the next start would begin from it
                 self._post(SnapshotRefused(*mark))
                 return
-            self.observer.restored(meta.index)
+            self.upkeep.restored(meta.index)
             self.machine.restored()
             self._has_image = not meta.is_checkpoint
             self._compaction.at(meta.index, self._snapshots.size(name))

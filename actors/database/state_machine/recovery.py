@@ -30,7 +30,7 @@ from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.database.execution.database import owner_of
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.without_graph.quarantine import is_open_case
-from rayft.actors.database.storage.damage import DamageError, raise_damage
+from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.overlay_disk import OverlayDisk
@@ -236,7 +236,7 @@ class Recovery:
         if name is not None:
             meta, roots = snapshots.read(name)
             if meta.log_format >= formats.REPAIR:
-                snapshots.blocks.damage.on_missing = raise_damage
+                snapshots.blocks.damage.keeper.may_lack_blocks = True
                 snapshots.blocks.correct_all()
             replica.restore(meta, roots)
         for entry in restored.entries:

@@ -63,7 +63,7 @@ from rayft.actors.database.state_machine.log_commands import (
 )
 from rayft.actors.database.state_machine.outcomes import OutcomeTable
 from rayft.actors.database.state_machine.restoring.restore_parts import RestoreParts
-from rayft.actors.database.storage.damage import DamageError
+from rayft.actors.database.storage.damage import DamageError, Keeper
 from rayft.actors.database.storage.roots import Roots, opened
 from rayft.actors.database.storage.snapshots import FORMATS, SnapshotMeta
 from rayft.actors.raft.messages import Entry, EntryKind
@@ -100,10 +100,11 @@ class Replica:
     loads_graphs = True  # whether ``restore`` uses a snapshot's roots
     has_branches = True  # false where a log is replayed on a backup, which may lack them
 
-    def __init__(self, newest_format: int = formats.NEWEST) -> None:
+    def __init__(self, newest_format: int = formats.NEWEST, keeper: Keeper | None = None) -> None:
+        keeper = keeper or Keeper()
         self.newest_format = newest_format
         self.format = formats.OLDEST  # in force: what the entries may be that come next
-        self.databases = Databases()
+        self.databases = Databases(keeper.error_of)
         self.pasts = self.databases.pasts
         self.applied_index = 0
         self.applied_term = 0
@@ -116,7 +117,7 @@ class Replica:
         self.exchange_count = 0  # how often a head was replaced by a graph of another descent
         # What the entry applied last says about digests of the graph.
         self.check: DigestAsked | DigestAgreed | None = None
-        self.restore_parts = RestoreParts()
+        self.restore_parts = RestoreParts(keeper.offer)
         self.staged = StagedBytes()
         # What users have registered, by name; never changed in place.
         self.functions: Mapping[str, bytes] = {}

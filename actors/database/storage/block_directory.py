@@ -17,7 +17,7 @@ from rayft.actors.database.storage.block_files import (
     file_number,
 )
 from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest
-from rayft.actors.database.storage.damage import Damage, OnDamage
+from rayft.actors.database.storage.damage import Damage, Keeper
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.spares import Spares
 from rayft.graph.errors import CorruptionError
@@ -39,11 +39,11 @@ class BlockDirectory:
     ``base`` is the newest checkpoint that the server has opened or written.
     """
 
-    def __init__(self, disk: Disk, directory: str, on_damage: OnDamage) -> None:
+    def __init__(self, disk: Disk, directory: str, keeper: Keeper) -> None:
         self.base = Checkpoint.empty()
         self._disk = disk
         self._directory = directory
-        self.damage = Damage(on_damage)
+        self.damage = Damage(keeper)
         self.spares = Spares(disk, directory)
         # Whether checkpoints are taken to free disk space, and the files that they are to empty.
         self.frees_space = False
@@ -95,7 +95,7 @@ class BlockDirectory:
     def _on_bad_block(self, place: Place, what: str, was_viewed: bool) -> bytes:
         name, damage = place[0], self.damage
         if was_viewed:
-            damage.on_rot(what)
+            damage.keeper.on_rot(what)
         if (copy := damage.copies.get(name)) is not None:
             return bytes(copy)
         base = self.base
@@ -105,11 +105,11 @@ class BlockDirectory:
             damage.mend(name, copy)
             return copy
         if place == base.manifest.settled:  # no other server has these rows
-            damage.on_damage(what)
+            damage.keeper.on_damage(what)
         if (row := base.table.get(name)) is not None and row.place != place:
             return base.read_at(row.place)
         damage.missing[name] = what
-        return damage.on_missing(name, what)
+        return damage.keeper.on_missing(name, what)
 
     def correct(self, names: Iterable[bytes]) -> None:
         """Mend the damaged blocks that the parity of their files restores. This takes long."""

@@ -171,7 +171,7 @@ class BlockReceiver:
     def _accepts_loss(self, row: Row, block: bytes) -> bool:
         """Whether a block is a placeholder that may be stored. It is then noted as damaged."""
         damage = self._blocks.damage
-        if block != placeholder(row.name, row.size) or damage.may_have_last_copy():
+        if block != placeholder(row.name, row.size) or damage.keeper.may_have_last_copy():
             return False
         damage.missing[row.name] = "the server that sent it had no good copy"
         return True
@@ -186,6 +186,6 @@ class BlockReceiver:
         self._table.finish(self._file.add)
         files = {**self._base.files, **self._file.finish()}
         manifest, damage = Manifest.of(self._manifest.top, self._table, files), self._blocks.damage
-        if damage.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
+        if damage.keeper.may_have_last_copy() and Checkpoint(manifest, files).catalog.suspended:
             raise CorruptionError("it lacks a database of which this server may have a good copy")
         return manifest

@@ -7,15 +7,13 @@ place, until the next checkpoint has written it to a new file.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NoReturn, TypeAlias
+from typing import NoReturn
 
+from rayft.actors.base.errors import DAMAGED, DirectoryRefused
 from rayft.bolt.status import DATABASE_UNAVAILABLE
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["Damage", "DamageError", "OnDamage", "UnderRepair", "placeholder", "raise_damage"]
-
-# Is told what is damaged. It raises an error, or ends the process.
-OnDamage: TypeAlias = Callable[[str], NoReturn]
+__all__ = ["Damage", "DamageError", "Keeper", "UnderRepair", "placeholder"]
 
 
 class DamageError(CorruptionError):
@@ -30,21 +28,48 @@ class UnderRepair(DamageError):
     code = DATABASE_UNAVAILABLE
 
 
-class Damage:
-    """A server's damaged blocks, by their names. Any thread may use it.
+class Keeper:
+    """Decides what damage means to the owner of a data directory. Any thread may ask it.
 
-    ``on_damage`` is told of damage that no copy of a block can repair, and by default of all other.
+    This one repairs nothing, and refuses the directory. A server is its own keeper.
     """
 
-    def __init__(self, on_damage: OnDamage) -> None:
-        self.on_damage = on_damage
-        self.on_missing: Callable[[bytes, str], NoReturn] = lambda _, what: on_damage(what)
-        # Is told of a block that went bad after its mapped bytes were handed out.
-        self.on_rot: Callable[[str], None] = lambda _: None
-        # Whether this server must not take a checkpoint that lacks a database or a block.
-        self.may_have_last_copy: Callable[[], bool] = lambda: False
-        # Whether the whole log is needed, to bring the good copy of another server up to date.
-        self.holds_log: Callable[[], bool] = lambda: False
+    may_lack_blocks = False  # then a missing block only fails the work that needs it
+
+    def on_damage(self, what: str) -> NoReturn:
+        """Raise an error or end the process, for damage that no copy of a block can repair."""
+        raise DirectoryRefused(f"{what}. {DAMAGED}")
+
+    def on_missing(self, name: bytes, what: str) -> NoReturn:
+        """Fail the read of a block that has no good copy."""
+        if self.may_lack_blocks:
+            raise DamageError(what)
+        self.on_damage(what)
+
+    def on_rot(self, what: str) -> None:
+        """Act on a block that went bad after its mapped bytes were handed out."""
+
+    def offer(self, name: bytes, data: Callable[[], bytes]) -> None:
+        """Take a block of a restore as a good copy, if the stored one is damaged."""
+
+    def error_of(self, database: int) -> DamageError:
+        """The error for the use of a suspended database."""
+        return DamageError("This database is damaged.")
+
+    def may_have_last_copy(self) -> bool:
+        """Whether a checkpoint that lacks a database or a block must not replace this one's."""
+        return False
+
+    def holds_log(self) -> bool:
+        """Whether the whole log is needed, to bring the good copy of another server up to date."""
+        return False
+
+
+class Damage:
+    """A server's damaged blocks, by their names. Any thread may use it."""
+
+    def __init__(self, keeper: Keeper) -> None:
+        self.keeper = keeper
         self.missing: dict[bytes, str] = {}  # those without a good copy, with what is wrong
         self.lost: set[bytes] = set()  # those of them that a repair has failed for
         self.copies: dict[bytes, bytes | memoryview] = {}  # that no checkpoint has written yet
@@ -57,11 +82,6 @@ class Damage:
     def forget(self, name: bytes) -> None:
         self.missing.pop(name, None)
         self.lost.discard(name)
-
-
-def raise_damage(name: bytes, what: str) -> NoReturn:
-    """The ``on_missing`` of a store that nobody repairs, and whose user goes on."""
-    raise DamageError(what)
 
 
 def placeholder(name: bytes, size: int) -> bytes:

@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, fields, replace
 from functools import partial
-from typing import Any, NoReturn
+from typing import Any
 
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, DiskFailure, NoDiskRoom
@@ -32,7 +32,7 @@ from rayft.actors.database.storage.block_files import SYNC_BYTES
 from rayft.actors.database.storage.checkpoint import Checkpoint, Manifest, SavedOf, StoredGraphs
 from rayft.actors.database.storage.checkpoint_transfer import Outgoing, sent_bytes
 from rayft.actors.database.storage.checkpoint_writer import CheckpointWriter, Written
-from rayft.actors.database.storage.damage import OnDamage
+from rayft.actors.database.storage.damage import Keeper
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.incoming import Incoming
 from rayft.actors.database.storage.roots import Roots, opened, root_version
@@ -111,7 +111,7 @@ class SnapshotStore:
     ``write`` runs in a thread of its own, one at a time; ``lend`` and what concerns files from the
     leader belong to the log's thread, the rest to the machine's.
 
-    ``on_damage`` is called by whichever thread finds a damaged block. By default it raises
+    ``keeper`` is told by whichever thread finds a damaged block. By default that raises
     ``DirectoryRefused``. A store that is ``read_only`` only reads the snapshots of another process.
     That of a server which ``has_graphs`` keeps spares, and goes on without a part of its blocks.
 
@@ -129,9 +129,9 @@ class SnapshotStore:
         *,
         read_only: bool = False,
         has_graphs: bool = False,
+        keeper: Keeper | None = None,
     ) -> None:
         self.directory = directory
-        self.on_damage: OnDamage = _refuse
         self._disk = disk
         self._format_max = FORMATS[newest_format]
         self._clock = clock
@@ -148,7 +148,7 @@ class SnapshotStore:
             for name in disk.names(directory):
                 if name.endswith((".tmp", ".part")):
                     disk.remove(self._path(name))
-        self.blocks = BlockDirectory(disk, directory, lambda what: self.on_damage(what))
+        self.blocks = BlockDirectory(disk, directory, keeper or Keeper())
         if has_graphs:
             self.blocks.spares.mend_snapshot(self.newest() or "")
 
@@ -330,7 +330,7 @@ class SnapshotStore:
 
         It is 0 while a repair may need the whole log, unless disk space is being freed.
         """
-        if self.blocks.damage.holds_log() and not self.blocks.frees_space:
+        if self.blocks.damage.keeper.holds_log() and not self.blocks.frees_space:
             return 0
         with self._lock:
             return min((mark_of(name)[0] for name in self._lent()), default=None)
@@ -363,7 +363,7 @@ class SnapshotStore:
         try:
             return verified(self._disk.read(self._path(name)))
         except CorruptionError as error:
-            self.on_damage(f"{self._path(name)} is damaged: {error.message}")
+            self.blocks.damage.keeper.on_damage(f"{self._path(name)} is damaged: {error.message}")
 
     # ----------------------------------------------------------------- from the leader
 
@@ -503,10 +503,6 @@ def _resting(stream: Iterable[bytes], rest: Callable[[], None]) -> Iterator[byte
     for piece in stream:
         yield piece
         rest()
-
-
-def _refuse(what: str) -> NoReturn:
-    raise DirectoryRefused(f"{what}. " + DAMAGED)
 
 
 def _name(index: int, term: int) -> str:

@@ -93,11 +93,6 @@ class Repairer:
         self._uncorrected: set[bytes] = set()  # the blocks whose parity has been tried
         self._copies_bytes = 0
         self.beyond_repair = ""  # what is wrong with a file that all databases need
-        self._databases.damage_error = lambda number: self._error(number in self._lost)
-        self._damage.may_have_last_copy = lambda: (
-            machine.has_graph and machine.replica.applied_index > 0 and not self._lost
-        )
-        self._damage.holds_log = self.holds_log
         self.restored()
 
     # ----------------------------------------------------------------- events
@@ -111,6 +106,13 @@ class Repairer:
             log.critical("a block is damaged", reason=what)
             self._thread.lane.submit(self._begin)
         raise self._error(is_lost)
+
+    def error_of(self, database: int) -> DamageError:
+        return self._error(database in self._lost)
+
+    def may_have_last_copy(self) -> bool:
+        machine = self._machine
+        return machine.has_graph and machine.replica.applied_index > 0 and not self._lost
 
     def _error(self, is_lost: bool) -> DamageError:
         text = f"This database is damaged on server {self._machine.host.server_id}"

@@ -5,20 +5,19 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 
 from rayft.actors.database.execution.runtime import Task
-from rayft.actors.database.rpc.repair_messages import RepairNote
 from rayft.actors.database.server.repair.erasure import Erasure
 from rayft.actors.database.server.repair.jobs import Runner
 from rayft.actors.database.server.repair.rebuilding import Rebuilder
 from rayft.actors.database.server.repair.repairing import Repairer
 from rayft.actors.database.server.repair.space import Space
-from rayft.actors.database.server.threads import MachineThread, Observer
+from rayft.actors.database.server.threads import MachineThread
 from rayft.actors.database.storage.snapshots import SnapshotStore
 from rayft.actors.raft.messages import Entry
 
 __all__ = ["Upkeep"]
 
 
-class Upkeep(Observer):
+class Upkeep:
     """Runs a server's jobs on its files, in the state machine's thread."""
 
     def __init__(
@@ -37,7 +36,6 @@ class Upkeep(Observer):
         self._space = Space(thread, snapshots)
         self.repairer = Repairer(thread, snapshots, rebuilder, self._repairing, members, connected)
         self.erasure = Erasure(thread, snapshots, self._space, rebuilder, self._freeing)
-        thread.observer = self
 
     def sweep(self) -> None:
         self._resume()
@@ -66,12 +64,3 @@ class Upkeep(Observer):
         self._freeing.cancel()
         self.repairer.restored()
         self._rebuilder.trim(index)
-
-    def on_note(self, peer: int, note: RepairNote) -> None:
-        self.repairer.on_note(peer, note)
-
-    def on_unsavable(self, graph: int) -> None:
-        self.repairer.on_unsavable(graph)
-
-    def holds_checkpoint(self, *, is_needed: bool) -> bool:
-        return self.repairer.holds_checkpoint(is_needed=is_needed)

@@ -38,7 +38,7 @@ class RestoreParts:
     Once no more come, another thread may read ``parts`` and ask for the ``graph``.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, offer: Callable[[bytes, Callable[[], bytes]], None]) -> None:
         self.name = ""  # of the restore; empty for none
         self.size = 0
         self.parts: list[memoryview] = []  # of an image
@@ -47,7 +47,7 @@ class RestoreParts:
         self._uncaptured_bytes = 0
         self._is_captured = False
         # Is given the name and the bytes of each block, since a stored one may be damaged.
-        self.offer: Callable[[bytes, Callable[[], bytes]], None] = lambda name, data: None
+        self._offer = offer
 
     @property
     def held_bytes(self) -> int:
@@ -73,7 +73,7 @@ class RestoreParts:
             blocks = split_records(part.data)
             self._blocks.add(blocks)
             for block in blocks:
-                self.offer(block.name, block.unpack)
+                self._offer(block.name, block.unpack)
             self._uncaptured_bytes += sum(block.size for block in blocks)
         elif part.offset == 0 and part.data[: len(BLOCKS_MAGIC)] == BLOCKS_MAGIC:
             self._blocks = UploadedBlocks()

@@ -46,7 +46,7 @@ STATE = {
     "a root": RootState.__slots__,
     "a write set": [field.name for field in fields(WriteSet) if field.compare],
     "a replica": list(vars(Replica())),
-    "the databases": list(vars(Databases())),
+    "the databases": list(vars(Databases(print))),
 }
 IN_PARTS = {name for part in PARTS for name in part.fields}
 

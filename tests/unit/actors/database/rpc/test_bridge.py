@@ -65,8 +65,7 @@ def server(monkeypatch):
     known = Introduction("gateway", 1, 5, gateway, key=GATEWAY)
     channels = Channels(1, None, None, None)
     board = Switchboard(own, lambda: DESCRIBED, lambda: [known])
-    channels.switchboard = board.serve, bridge_secret()
-    channels.listen("127.0.0.1", 0)
+    channels.listen("127.0.0.1", 0, (board.serve, bridge_secret()))
     return channels.endpoints[0], own, gateway
 
 

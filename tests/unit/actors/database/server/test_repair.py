@@ -24,7 +24,7 @@ from rayft.actors.database.state_machine.log_commands import RestoredBranches
 from rayft.actors.database.storage import block_table
 from rayft.actors.database.storage.block_files import file_name
 from rayft.actors.database.storage.checkpoint_transfer import Outgoing
-from rayft.actors.database.storage.damage import DamageError, raise_damage
+from rayft.actors.database.storage.damage import DamageError
 from rayft.actors.database.storage.snapshots import mark_of
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
@@ -32,6 +32,10 @@ from tests.checkers.integrity import check_integrity
 from tests.life.disks import damaged_places, flip, places_of, scrub
 
 NAMES = "one", "two", "three"
+
+
+def raise_damage():
+    raise DamageError("injected")
 
 
 class Cluster(LittleCluster):
@@ -305,7 +309,7 @@ def test_a_server_starts_after_the_base_of_a_restored_branch_was_damaged() -> No
     server = cluster.leader()
     replica = server.machine.replica
     branch = replica.databases.named("one@b")
-    replica.restore_parts.branch = lambda top, _: Root() if top else raise_damage(top, "injected")
+    replica.restore_parts.branch = lambda top, _: Root() if top else raise_damage()
     restored = RestoredBranches(change=DirectoryChange((branch.record,)), tops=(b"", b"good"))
     replica._restore_branches(branch.parent, restored, replica.applied_index)
     server.assembly.snapshots.write(*replica.capture())
@@ -388,7 +392,7 @@ def test_a_superseded_checkpoint_with_damage_is_not_sent_further(
     old = snapshots.lend(2, 0, 0)
     cluster.add("one")
     cluster.checkpoint(*cluster.all)
-    monkeypatch.setattr(Outgoing, "read", lambda *_: raise_damage(b"", "injected"))
+    monkeypatch.setattr(Outgoing, "read", lambda *_: raise_damage())
     for name in (old, snapshots.newest()):
         with pytest.raises(DamageError):
             snapshots.chunk(name, 100, 100)

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import queue
 import threading
+from math import inf
 from types import SimpleNamespace
 from typing import Any
 
@@ -24,6 +25,7 @@ from rayft.actors.database.state_machine.log_commands import encode_transactions
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
 from rayft.actors.database.storage.wal import WriteAheadLog
+from rayft.actors.raft.election import UNAPPLIED_MAX
 from rayft.actors.raft.messages import (
     Entry,
     EntryKind,
@@ -47,22 +49,34 @@ class FakeMachine:
 
     def __init__(self) -> None:
         self.replica = Replica()
+        self.reading = SimpleNamespace(is_in_use=False)
+        self.runs: list[list[int]] = []
+        self.puts_off = False
         self.archiving = SimpleNamespace(lost=0)
         memory = SimpleNamespace(has_room_for_graph=lambda: True)
         self.executor = SimpleNamespace(memory=memory)
 
     def apply(self, entries: list[Entry]) -> None:
+        self.runs.append([entry.index for entry in entries])
         for entry in entries:
             self.replica.apply(entry)
 
     def may_put_off(self, entries: list[Entry]) -> bool:
-        return False
+        return self.puts_off
+
+    def role_changed(self, state: Any) -> None:
+        self.runs.append(state)
 
     def restored(self) -> None:
         pass
 
     def turn(self) -> None:
         pass
+
+
+def no_upkeep(thread: MachineThread) -> Any:
+    repairer = SimpleNamespace(holds_checkpoint=lambda is_needed: False)
+    return SimpleNamespace(applied=id, saved=id, restored=id, repairer=repairer)
 
 
 class Bench:
@@ -83,6 +97,7 @@ class Bench:
             self.snapshots,
             self.mailbox,
             self.post,
+            new_upkeep=no_upkeep,
             threshold=threshold,
             snapshot_index=0,
         )
@@ -296,6 +311,7 @@ def test_the_thread_of_a_snapshot_rests_after_each_piece() -> None:
         bench.snapshots,
         bench.mailbox,
         bench.post,
+        new_upkeep=no_upkeep,
         threshold=1,
         snapshot_index=0,
         clock=clock,
@@ -359,3 +375,29 @@ def test_a_server_that_stops_leaves_a_snapshot_if_its_log_is_long(
             bench.machines.save_before_end(60)
             assert [bench.next() for _ in saved] == saved
         assert bool(bench.snapshots.names()) is bool(saved)
+
+
+def test_a_run_of_entries_ends_when_it_is_applied_or_full_or_the_role_changes() -> None:
+    bench = Bench()
+    machines, lane, bench.machine.puts_off = bench.machines, bench.mailbox.machine, True
+
+    def commit(*indexes: int, size: int = 0) -> None:
+        for index in indexes:
+            machines.apply([Entry(index, 1, EntryKind.FRAGMENT, bytes(size))])
+
+    def runs() -> list[Any]:
+        while lane.due < inf:
+            lane.run(lambda: 0.0)
+        return bench.machine.runs
+
+    bench.machine.replica.apply = id
+    commit(1, 2)
+    assert lane.due > bench.mailbox.clock() - 60 and runs() == [[1, 2]]
+    commit(3)
+    machines.role_changed("role")
+    commit(4)
+    commit(5, size=threads.RUN_BYTES_MAX)
+    commit(6)
+    assert runs() == [[1, 2], [3], "role", [4, 5], [6]]
+    commit(*range(7, 7 + UNAPPLIED_MAX))
+    assert lane.due == -inf and max(map(len, runs())) < UNAPPLIED_MAX
