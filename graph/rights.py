@@ -26,6 +26,8 @@ class Right(Enum):
     SCHEMA = "schema"  # indexes and constraints
     ADMINISTER = "administer"  # users, servers, backups, changes, other users' transactions
 
+    __hash__ = object.__hash__  # that of ``Enum`` is a call of Python code
+
 
 # Takes a right and the name of the procedure or function that requires it. Raises GraphError if
 # the user lacks the right.

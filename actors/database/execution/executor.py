@@ -281,10 +281,12 @@ class Executor:
             with transaction.mutex:
                 transaction.run()
                 if context.statement is None:
+                    if type(context.request) is Commit:
+                        return self._run_recorded(context, transaction, short)
                     return context.reply(Status.DONE, self._start(transaction).index)
                 prepared = context.prepared or self.prepare(context)
                 if transaction.may_write:
-                    return self._run_recorded(context, transaction, prepared, short)
+                    return self._run_recorded(context, transaction, short)
                 return self._run_read(context, transaction, prepared, short)
         except Exception as error:
             return _failed(context, error)
@@ -310,62 +312,48 @@ class Executor:
         return self.answer(context, result, view.index)
 
     def _run_recorded(
-        self, context: RequestContext, transaction: OpenTransaction, prepared: Prepared, short: bool
+        self, context: RequestContext, transaction: OpenTransaction, short: bool
     ) -> Reply | None:
-        """Run a statement of a transaction that may write, or go on with it after a wait."""
-        assert context.statement is not None and context.bound is not None, "it is prepared"
+        """Run a statement or move a COMMIT on, in a transaction that may write. It may wait."""
+        statement, prepared, bound = context.statement, context.prepared, context.bound
         if not transaction.statements and context.unanswered is None:
             self._start(transaction)
         while True:
             recording = transaction.recording or _closed(transaction)
-            if context.unanswered is None:
-                result = recording.run(context.statement, prepared, context.parameters, short)
+            if (write := context.unanswered) is not None:
+                result = write.result
+            elif statement and prepared and bound:
+                result = recording.run(statement, prepared, context.parameters, short)
                 if result is None:
                     return context.reply(Status.DECLINED)
-                if not context.bound.writes:
+                if not bound.writes:
                     break
                 keys = recording.written.add_statement(recording.work.write_set)
                 # After a move, the earlier statements may have written other entities.
                 keys = recording.written.joined() if context.moves else keys
                 context.unanswered = Unanswered(result, *keys)
-            result = context.unanswered.result
+            else:
+                result, keys = None, recording.written.joined()
+                context.unanswered = Unanswered(None, *keys, must_move=not context.moves)
             step = self.refresher.advance(context, recording, partial(self.run, context), short)
             if step is Next.ANSWER:
                 break
             if step is not Next.RUN_AGAIN:
                 return None if step is Next.WAIT else context.reply(Status.DECLINED)
-        assert result is not None and transaction.view is not None, "a statement has run"
+        view = transaction.view or _closed(transaction)
+        if result is None:
+            assert context.on_view is not None, "``refresh`` has set it"
+            return context.on_view(context, view)
         transaction.statements += 1
-        return self.answer(context, result, transaction.view.index, recording)
+        return self.answer(context, result, view.index, recording)
 
     def refresh(self, context: RequestContext, then: Callable[[RequestContext], None]) -> None:
         """Move a transaction whose COMMIT has met a conflict to the newest state; call ``then``.
 
         If it cannot move, the COMMIT is answered with the reason.
         """
-        context.unanswered, context.moves = None, 0
-        self.scheduler.long(partial(self._refresh, then), context)
-
-    def _refresh(
-        self, then: Callable[[RequestContext], None], context: RequestContext
-    ) -> Reply | None:
-        transaction, step = context.transaction, Next.RUN_AGAIN
-        assert transaction is not None, "the dispatcher has found it"
-        resume = partial(self.scheduler.long, partial(self._refresh, then), context)
-        try:
-            with transaction.mutex:
-                while step is Next.RUN_AGAIN:
-                    transaction.run()
-                    recording = transaction.recording or _closed(transaction)
-                    context.unanswered = context.unanswered or Unanswered(
-                        None, *recording.written.joined(), must_move=not context.moves
-                    )
-                    step = self.refresher.advance(context, recording, resume, short=False)
-        except Exception as error:
-            return _failed(context, error)
-        if step is Next.ANSWER:
-            then(context)
-        return None
+        context.unanswered, context.moves, context.on_view = None, 0, lambda *_: then(context)
+        self.scheduler.long(self._run, context)
 
     def _start(self, transaction: OpenTransaction) -> View:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""

@@ -43,7 +43,6 @@ class OpenTransactions:
         self._send = send
         self._mutex = threading.Lock()
         self._open: dict[tuple[int, int], OpenTransaction] = {}
-        self._explicit = 0
         self._cursors: dict[tuple[int, int], Cursor | ReaderCursor] = {}
         # Why the last transactions and cursors were closed whose time was up, or that were evicted.
         self._reasons: deque[tuple[tuple[int, int], Reason]] = deque(maxlen=limits.TRANSACTIONS_MAX)
@@ -65,22 +64,22 @@ class OpenTransactions:
         if earlier := self._open.get(key):  # its gateway has given up on it, and sends it again
             self.close(earlier)
         with self._mutex:
-            if not transaction.autocommit and self._is_full_for(transaction.database):
+            if len(self._open) >= limits.TRANSACTIONS_MAX and self._is_full_for(transaction):
                 raise no_room(
                     f"This server has {limits.TRANSACTIONS_MAX} open transactions. Commit or roll "
                     "back some."
                 )
-            self._explicit += not transaction.autocommit
             self._open[key] = context.transaction = transaction
         return transaction
 
-    def _is_full_for(self, database: Database) -> bool:
+    def _is_full_for(self, new: OpenTransaction) -> bool:
         """Whether a database may open no further explicit transaction. Call with the mutex."""
+        if new.autocommit:
+            return False
         most = limits.TRANSACTIONS_MAX
-        if not most <= self._explicit < 2 * most:
-            return self._explicit >= most
-        own = sum(t.database is database and not t.autocommit for t in self._open.values())
-        return own * limits.BUSY_DATABASE_PARTS >= most
+        explicit = [each.database for each in self._open.values() if not each.autocommit]
+        is_busy = explicit.count(new.database) * limits.BUSY_DATABASE_PARTS >= most
+        return len(explicit) >= (most if is_busy else 2 * most)
 
     def have_begun(self, count: int, since: float) -> bool:
         """Whether at least ``count`` of the open transactions began after the time ``since``."""
@@ -179,7 +178,6 @@ class OpenTransactions:
         with self._mutex:
             if self._open.get(key) is transaction:
                 del self._open[key]
-                self._explicit -= not transaction.autocommit
                 for identity in transaction.cursors:
                     self._cursors.pop((transaction.gateway, identity), None)
         # Their limits refer to the transaction, and a cycle would keep the root for longer.

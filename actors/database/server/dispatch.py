@@ -94,6 +94,10 @@ class Dispatcher:
         now = executor.runtime.clock()
         replies = []
         for request in batch:
+            if type(request) is requests.Release:  # it needs no right, and has no reply
+                if transaction := self._transactions.find(gateway, request.transaction):
+                    self._transactions.close(transaction)
+                continue
             deadline = now + executor.settings.seconds(request.timeout_ms)
             statement = getattr(request, "statement", None)
             context = RequestContext(gateway, request, system, now, deadline, statement)
@@ -242,10 +246,6 @@ class Dispatcher:
             return context.reply(Status.DONE, transaction.view.index)
         self._write(context)
         return None
-
-    def _release(self, context: RequestContext) -> None:
-        if context.transaction is not None:
-            self._transactions.close(context.transaction)
 
     def _cancel(self, context: RequestContext) -> None:
         self._transactions.close_clients(context.gateway, context.request.connection)
@@ -504,7 +504,7 @@ def _own_bytes(branch: Database | None) -> int:
     return own_bytes(shared, branch.recent_root())
 
 
-_IN_TRANSACTION = {requests.Run, requests.Commit, requests.Rollback, requests.Release}
+_IN_TRANSACTION = {requests.Run, requests.Commit, requests.Rollback}
 _READS_A_GRAPH = (requests.Begin, requests.Backup)
 _IN_DATABASE = {
     requests.Begin,
@@ -523,7 +523,6 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.Discard: Dispatcher._pull,
     requests.Commit: Dispatcher._commit,
     requests.Rollback: lambda _, context: context.reply(),
-    requests.Release: Dispatcher._release,
     requests.Cancel: Dispatcher._cancel,
     requests.Outcome: Dispatcher._outcome,
     requests.Settle: Dispatcher._write,
