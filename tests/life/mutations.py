@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from collections.abc import Callable
 from itertools import islice
@@ -16,6 +17,7 @@ from pytest import MonkeyPatch
 
 from rayft.actors.database.databases import quota
 from rayft.actors.database.execution.database import Database, Databases
+from rayft.actors.database.gateway.commands import tables
 from rayft.actors.database.server import dispatch
 from rayft.actors.database.server.assembly import Assembly
 from rayft.actors.database.server.repair import erasure
@@ -31,6 +33,9 @@ from rayft.actors.tools.backup import choosing, pruning, remote, retention, veri
 from rayft.actors.tools.backup.access import SavedAccess
 from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
+from rayft.graph.library.apoc import conversions
+from rayft.graph.library.triggers import variables
+from rayft.graph.storage import snapshot
 from tests.life import site
 from tests.life.running import live
 
@@ -135,6 +140,32 @@ def runs_do_not_wait_for_users(patch: MonkeyPatch) -> None:
 @mutation("reset_to_a_waiting_run", servers=1)
 def the_past_has_no_backlogs(patch: MonkeyPatch) -> None:
     patch.setattr(Replica, "past_has_triggers", False)
+
+
+@mutation("erase_beside_large_values", servers=1)
+def erasure_holds_whole_chunks(patch: MonkeyPatch) -> None:
+    patch.setattr(snapshot, "_portions", lambda tags, cells, _: [(tags, cells)])
+
+
+@mutation("audit_deletions_by_apoc", servers=1)
+def deletions_remove_nothing(patch: MonkeyPatch) -> None:
+    entities = variables._entities
+
+    def without_deleted_nodes(events: Any, root: Any, entity: str, how: str) -> Any:
+        return [] if entity == variables.NODE else entities(events, root, entity, how)
+
+    patch.setattr(variables, "_entities", without_deleted_nodes)
+
+
+@mutation("audit_deletions_by_apoc", servers=1)
+def deleted_relationships_have_no_type(patch: MonkeyPatch) -> None:
+    to_json = conversions._relationship_json
+    patch.setattr(conversions, "_relationship_json", lambda *of: to_json(*of) | {"label": None})
+
+
+@mutation("create_user grant deny_a_function", servers=1)
+def gateways_check_no_function(patch: MonkeyPatch) -> None:
+    patch.setattr(tables, "check_execute", lambda *_: asyncio.sleep(0))
 
 
 _RESET = "keep_past create_nodes back_up_on_schedule reset_database"

@@ -30,6 +30,14 @@ def test_the_other_features_know_of_triggers(name: str, seed: int) -> None:
 
 
 @pytest.mark.extended
+@pytest.mark.parametrize(
+    "name", ["erase_beside_large_values", "audit_deletions_by_apoc", "deny_a_function"]
+)
+def test_a_promise_holds_in_its_corners(name: str) -> None:
+    live(0, script=["create_user", "grant", name])
+
+
+@pytest.mark.extended
 @pytest.mark.parametrize("fix", ["damage_ends_the_server", "erasure_keeps_the_graphs"])
 def test_a_life_fails_without_a_fix(fix: str) -> None:
     assert failure_without(fix)
