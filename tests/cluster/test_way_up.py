@@ -13,6 +13,13 @@ from rayft.actors.launch.options import parse, plan_launch
 pytestmark = pytest.mark.cluster
 
 
+def _share_the_machine(db: rayft.Database) -> bool:
+    """Whether three servers have about the same limit; each adds its shared memory to it."""
+    shown = "SHOW STORAGE INFO YIELD item, value WHERE item = 'memory_limit' RETURN value"
+    limits = [limit for (limit,) in db.query(shown)]
+    return len(limits) == 3 and max(limits) < 1.5 * min(limits)
+
+
 @pytest.mark.extended
 def test_an_opened_directory_becomes_a_cluster_that_survives_its_leader() -> None:
     with new_place() as place:
@@ -30,6 +37,7 @@ def test_an_opened_directory_becomes_a_cluster_that_survives_its_leader() -> Non
         cluster.start()
         with rayft.connect(f"neo4j://{cluster.address(2)}", database="neo4j") as db:
             assert [row["role"] for row in db.servers()] == ["leader", "follower", "follower"]
+            eventually(lambda: _share_the_machine(db), "equal limits on memory")
             with cluster.without_restarts():
                 cluster.kill(1)
                 eventually(lambda: cluster.leader() in (2, 3), "another leader")
