@@ -416,8 +416,8 @@ def test_a_database_on_the_users_ray_cluster(place: Installed, users_ray: str) -
 
 
 def examples() -> list[str]:
-    """The programs of the pages for Python."""
-    names = ("guides/python.md", "guides/ray.md", "reference/handle.md")
+    """The programs of the pages that need Ray."""
+    names = ("guides/ray.md", "reference/handle.md")
     page = "".join((ROOT / "docs" / name).read_text("utf-8") for name in names)
     return re.findall(r"^```python\n(.*?)^```$", page, re.DOTALL | re.MULTILINE)
 

@@ -6,8 +6,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from page_examples import examples
 from running import SERVERS, Servers, new_place
+
+from tests.manual.examples import examples
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 

@@ -1,11 +1,8 @@
-"""Follows a page of the manual as its reader would, block by block.
+"""The code blocks of a page of the manual, and what they should print.
 
-A block of ``sh`` runs in bash, one of ``cypher`` in ``memgraph_ha shell``, and one of ``python`` as
-a program. A block of ``text`` shows lines that the block before it prints, in that order; "…" there
-stands for anything. A comment ``<!-- example:KIND -->`` above a block leaves it to the test: the
-start of the database, or what a test cannot do, such as opening a second terminal.
-
-The only change to the page's words is that its ports are replaced by free ones.
+A block of ``text`` shows lines that the block before it prints, in that order; "…" there stands for
+anything. A comment ``<!-- example:KIND -->`` above a block says that it needs more than to be run.
+The only change to a page's words is that its ports are replaced by free ones.
 """
 
 from __future__ import annotations
@@ -20,10 +17,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
-from running import ROOT, START_SECONDS, Place
+from tests.cluster.running import ROOT, START_SECONDS, Place
 
 _BLOCK = re.compile(
-    r"^(?:<!-- example:(\w+) -->\n)?```(sh|cypher|python)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?",
+    r"^(?:<!-- example:(\w+) -->\n)?```(?!text)(\w+)\n(.*?)^```\n(?:\n```text\n(.*?)^```\n)?",
     re.DOTALL | re.MULTILINE,
 )
 _ESCAPE = re.compile(r"\x1b\[[0-9;?]*[a-zA-Z]")  # colours and movements of the cursor
@@ -47,10 +44,10 @@ class Example:
             assert found, f"{self.code}\ndid not print {shown!r}, but:\n{printed}"
 
     def run(self, place: Place, address: str, directory: Path | None = None) -> str:
-        """What the block prints, after it has ended well. ``address`` replaces the default one."""
+        """What the block prints on a terminal. ``address`` replaces the default one."""
         program = {
             "sh": ["bash", "-e", "-o", "pipefail", "-c", self.code],
-            "cypher": ["memgraph_ha", "shell", "-c", self.code],
+            "cypher": ["rayft", "shell", "-c", self.code],
             "python": ["python3", "-c", self.code],
         }[self.language]
         environment = place.environment()
@@ -78,8 +75,8 @@ def _run_on_terminal(
     return process.wait(START_SECONDS), _ESCAPE.sub("", printed.decode())
 
 
-def examples(page: str, ports: Mapping[int, int]) -> list[Example]:
+def examples(page: str, ports: Mapping[int, int], text: str = "") -> list[Example]:
     """The blocks of a page below docs/, with these ports in place of the page's."""
-    text = (ROOT / "docs" / page).read_text("utf-8")
-    text = re.sub(r"\b76\d\d\b", lambda port: str(ports.get(int(port[0]), "NO-PORT")), text)
+    text = text or (ROOT / "docs" / page).read_text("utf-8")
+    text = re.sub(r"\b7[06]\d\d\b", lambda port: str(ports.get(int(port[0]), "NO-PORT")), text)
     return [Example(*parts) for parts in _BLOCK.findall(text)]

@@ -1,10 +1,9 @@
-"""The guides to a web service, LangChain, MCP and KubeRay work as they are written."""
+"""The guides to a web service, LangChain, MCP, GDS and KubeRay work as they are written."""
 
 from __future__ import annotations
 
 import json
 import os
-import re
 import subprocess
 import sys
 import urllib.request
@@ -14,11 +13,11 @@ from pathlib import Path
 
 import pytest
 import yaml
-from page_examples import examples
-from running import ROOT, eventually, free_ports, new_place
 
 import rayft
+from tests.cluster.running import eventually, free_ports, new_place
 from tests.gateway.running import GatewayProcess
+from tests.manual.examples import examples
 
 LIBRARIES = Path(os.environ.get("LIBRARIES", "none"))  # ``make slow`` installs them
 # A client of MCP, which starts the server as its configuration says, and calls each tool.
@@ -54,6 +53,10 @@ assert ray.get(count.remote(rayft.connect())) == 1
 def db() -> Iterator[rayft.Database]:
     with rayft.open() as opened:
         yield opened
+
+
+def ports_of(db: rayft.Database) -> dict[int, int]:
+    return {7687: int(db.serve().rpartition(":")[2])}
 
 
 def output_of(environment: Path, *arguments: str) -> str:
@@ -92,16 +95,21 @@ def test_the_web_service() -> None:
 
 @pytest.mark.slow
 def test_langchain(db: rayft.Database) -> None:
-    (example,) = examples("guides/ai-tools.md", {7687: int(db.serve().rpartition(":")[2])})
+    example, _ = examples("guides/ai-tools.md", ports_of(db))
     example.check(output_of(LIBRARIES, example.code))
 
 
 @pytest.mark.slow
+def test_the_client_for_data_science(db: rayft.Database) -> None:
+    graph, *_, program = examples("guides/graph-data-science.md", ports_of(db))
+    db.run_script(graph.code.partition(";")[0])
+    assert "score" in output_of(LIBRARIES / "graphdatascience-2", program.code)
+
+
+@pytest.mark.slow
 def test_the_mcp_server_on_a_branch(db: rayft.Database) -> None:
-    page = (ROOT / "docs" / "guides" / "ai-tools.md").read_text("utf-8")
-    (configuration,) = re.findall(r"```json\n(.*?)```", page, re.DOTALL)
-    server = json.loads(configuration.replace("bolt://127.0.0.1:7687", db.serve()))
-    server = server["mcpServers"]["rayft"]
+    _, configuration = examples("guides/ai-tools.md", ports_of(db))
+    server = json.loads(configuration.code)["mcpServers"]["rayft"]
     with db.branch("agent") as branch:
         server["args"] += ["--database", branch.name]
         _, rows, schema = output_of(LIBRARIES / "mcp", MCP_CLIENT, json.dumps(server)).splitlines()
@@ -113,8 +121,7 @@ def test_the_mcp_server_on_a_branch(db: rayft.Database) -> None:
 @pytest.mark.cluster
 @pytest.mark.slow
 def test_the_variables_for_a_separate_ray_cluster(tmp_path: Path) -> None:
-    page = (ROOT / "docs" / "guides" / "containers.md").read_text("utf-8")
-    (block,) = re.findall(r"```yaml\n(env:.*?)```", page, re.DOTALL)
+    block = examples("guides/containers.md", {7687: 7687})[-1].code
     with (
         GatewayProcess(tmp_path, servers="real", administrator=["ada", "secret"]) as gateway,
         new_place() as place,

@@ -48,10 +48,10 @@ def connect(
     allow_user_functions: bool = False,
     readers: int | None = None,
 ) -> Database:
-    """Connect to a database, or start an embedded one, and return a handle to it.
+    """Connect to a database, or start three servers for this program, and return a handle.
 
     Without arguments, the database is looked for in this order: at the address in the environment
-    variable RAYFT_ADDRESS; in this program, if it has an embedded database; on the Ray cluster that
+    variable RAYFT_ADDRESS; in this program, if it has started servers; on the Ray cluster that
     this program is part of; at the address in NEO4J_URI; on this host.
 
     Args:
@@ -66,16 +66,16 @@ def connect(
         directory: start a database inside this program instead, three servers with their data
             there; it is stopped by ``close``, and when the program ends. A second call shares it.
             ``open`` is lighter: it needs no Ray, no other process and no port.
-        port: of the embedded servers: Bolt listens on 127.0.0.1 at this port and the next two.
+        port: of those servers: Bolt listens on 127.0.0.1 at this port and the next two.
         namespace: is ignored; it is accepted for older programs.
-        allow_user_functions: whether the embedded servers run what ``register`` gives them.
-        readers: the number of processes that run long reads beside each embedded server. By
+        allow_user_functions: whether those servers run what ``register`` gives them.
+        readers: the number of processes that run long reads beside each of them. By
             default it follows the cores of the machine and the load.
 
     Raises:
         NotReachable: no database was found; the message lists where it was looked for.
         QueryError: the database rejected the login.
-        ConfigurationError, DirectoryRefused: the embedded database cannot be started.
+        ConfigurationError, DirectoryRefused: those servers cannot be started.
     """
     name = checked_name(database)
     if isinstance(address, os.PathLike) or (address and names_directory(address)):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
 from neo4j.exceptions import ClientError
@@ -53,14 +52,6 @@ def test_searches_on_a_branch_find_its_own_state_and_a_merge_hands_that_on(site:
     merged = site.driver("ada").execute_query("MERGE BRANCH trial", database_="neo4j@trial")
     assert merged.summary.counters.system_updates == 1
     assert found("neo4j") == found("neo4j@trial") == [[["c"]]] * 2
-
-
-def test_the_example_of_the_guide_runs(site: Site) -> None:
-    page = (Path(__file__).parents[5] / "docs/guides/branches.md").read_text()
-    block = page.partition("```cypher\n")[2].partition("```")[0].replace("shop", "store")
-    ((change, before, after),) = [row for s in block.splitlines() for row in site.ask("ada", s)]
-    assert change == "changed"
-    assert [side["properties"]["price"] for side in (before, after)] == [3, 4]
 
 
 def test_branches_are_listed_apart_from_databases(site: Site) -> None:

@@ -321,16 +321,6 @@ def test_the_command_never_founds_a_second_cluster(
     assert [server.member.server_id for server in plan.servers if server.joins] == joining
 
 
-def test_the_guide_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    page = (Path(__file__).parents[5] / "docs" / "guides" / "in-process.md").read_text("utf-8")
-    monkeypatch.chdir(tmp_path)
-    printed: list[Any] = []
-    names = {"print": printed.append}
-    exec("".join(re.findall(r"^```python\n(.*?)^```$", page, re.DOTALL | re.MULTILINE)), names)
-    names["db"].close()
-    assert printed == [[{"name": "Ada"}], 2]
-
-
 @pytest.mark.extended
 def test_small_writes_after_a_load_get_into_the_last_checkpoint(tmp_path: Path) -> None:
     """Otherwise they keep the load's segment of the log, which each start reads."""

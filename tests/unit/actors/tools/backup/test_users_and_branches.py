@@ -234,8 +234,8 @@ def test_restored_branches_can_be_merged(site: Site, tmp_path: Path, place: str)
 def test_the_guides_procedure_for_a_total_loss(
     site: Site, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Capture
 ) -> None:
-    section = GUIDE.read_text().partition("## After a total loss")[2].partition("\n## ")[0]
-    lines = re.findall(r"^ *rayft (.*)", section.replace("/backups", str(tmp_path)), re.M)
+    page = GUIDE.read_text().replace("backups/", f"{tmp_path}/backups/")
+    lines = re.findall(r"^rayft (.* --users --branches)", page, re.M)
     schedule, *procedure = map(shlex.split, lines)
 
     def run_for_a_day(self: Schedule, every: Any) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import os
 import pickle
-import re
 import runpy
 import subprocess
 import sys
@@ -125,13 +124,31 @@ def test_with_asyncio(db: rayft.Database) -> None:
     assert (asyncio.run(work()), prices(db)) == (["created"], [1, 5])
 
 
+CONFTEST = """
+import pytest
+pytest_plugins = ["rayft.testing"]
+
+@pytest.fixture(scope="session")
+def rayft_graph(rayft_empty_database):
+    rayft_empty_database.query("UNWIND range(1, 100) AS i CREATE (:User {id: i})")
+    return rayft_empty_database
+"""
+TESTS = """
+def test_deleting(rayft_branch):
+    rayft_branch.query("MATCH (u:User) DELETE u")
+    assert len(rayft_branch.diff().all()) == 100
+
+def test_counting(rayft_branch):
+    assert rayft_branch.query("MATCH (u:User) RETURN count(u)").single()[0] == 100
+"""
+
+
 @pytest.mark.extended
-def test_the_fixtures_as_the_manual_shows_them(
+def test_the_fixtures_on_a_running_database(
     cluster: Servers, db: rayft.Database, tmp_path: Path
 ) -> None:
-    page = (ROOT / "docs" / "guides" / "testing.md").read_text("utf-8")
-    for name, code in re.findall(r"^```py\n# (\w+\.py)\n(.*?)^```", page, re.DOTALL | re.MULTILINE):
-        (tmp_path / name).write_text(code)
+    (tmp_path / "conftest.py").write_text(CONFTEST)
+    (tmp_path / "test_users.py").write_text(TESTS)
     environment = {"RAYFT_ADDRESS": cluster.address(), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     done = subprocess.run(
         [sys.executable, "-m", "pytest", "-q", "-W", "error"],

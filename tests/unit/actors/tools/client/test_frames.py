@@ -6,11 +6,9 @@ import asyncio
 import datetime as native
 import io
 import json
-import re
 import uuid
 from collections.abc import Callable, Iterator
 from decimal import Decimal
-from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -383,15 +381,6 @@ def test_a_second_conversion_is_not_empty(db: rayft.Database) -> None:
     assert len(result.to_networkx()) == len(result.to_networkx()) == 1
     with pytest.warns(UserWarning, match="all rows of this result have been read"):
         assert result.to_pandas().empty
-
-
-def test_the_example_of_the_manual(db: rayft.Database, monkeypatch: pytest.MonkeyPatch) -> None:
-    page = (Path(__file__).parents[5] / "docs" / "guides" / "python.md").read_text("utf-8")
-    (example,) = re.findall(r"^```py\n(?!# )(.*?)^```$", page, re.DOTALL | re.MULTILINE)
-    monkeypatch.setattr(rayft, "connect", lambda: db)
-    exec(example, {})
-    assert values(db, "MATCH (a)-[:FOLLOWS]->(b) RETURN a.initial + b.initial") == ["AB"]
-    assert values(db, "MATCH (:Member)-[r:KNOWS]->() RETURN count(r)") == [78]
 
 
 HALF = "a\ud83d"  # of a surrogate pair

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from contextlib import ExitStack
 from datetime import datetime, timedelta
@@ -22,7 +21,6 @@ from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from tests.unit.actors.database.gateway.test_roles_over_bolt import FORBIDDEN, Site
 
-PAGE = (Path(__file__).parents[5] / "docs/guides/past.md").read_text()
 NAMES = "MATCH (n) RETURN n.name ORDER BY n.name"
 
 
@@ -51,32 +49,15 @@ def names(db: rayft.Database) -> list[str]:
     return [row[0] for row in db.query(NAMES)]
 
 
-def test_the_guide_runs(cluster: Servers) -> None:
-    mistake, undoing, erasing = re.findall(r"```cypher\n(.*?)```", PAGE, re.S)
-    (program,) = re.findall(r"```python\n(.*?)```", PAGE, re.S)
-    bought = "MATCH (c:Customer)-[r:BOUGHT]->(p) RETURN c.name, r.count, p.name, id(c)"
-    with cluster.driver(2, "neo4j") as driver:
-
-        def run(block: str, database: str = "shop", **values: str) -> list[list[object]]:
-            results = [
-                driver.execute_query(s, values, database_=database) for s in block.splitlines()
-            ]
-            return [record.values() for record in results[-1].records]
-
-        with driver.session() as session:
-            *_, ((name, retention, oldest, _, _),) = [
-                session.run(line).values() for line in mistake.splitlines()
-            ]
-        assert (name, retention.days) == ("shop", 7) and not run(bought)
-        variables = {"driver": driver}
-        exec(program, variables)
-        assert run(bought) == [["Ada", 2, "tea", 2]]
-        run(undoing, before=variables["before"])
-        assert run(bought) == run(bought, "shop@yesterday") == [["Ada", 2, "tea", 0]]
-        assert run(NAMES, f"shop@{oldest.iso_format()}") == []
-        run(erasing)
-        with pytest.raises(ClientError, match="erased"):
-            run(NAMES, f"shop@{variables['before']}")
+def test_a_past_is_shown_reset_to_and_erased(db: rayft.Database) -> None:
+    ((name, retention, oldest, _, _),) = db.query("SHOW PAST OF neo4j")
+    assert name == "neo4j" and retention.days * 86_400 + retention.seconds == 36 * 3_600
+    before, _ = overwrite(db)
+    db.query("RESET DATABASE neo4j TO $before", before=before)
+    assert (names(db), names(db.use(f"neo4j@{oldest.iso_format()}"))) == (["old"], [])
+    db.query("ERASE PAST OF neo4j")
+    with pytest.raises(rayft.QueryError, match="erased"):
+        names(db.use(f"neo4j@{before}"))
 
 
 def test_a_driver_reads_the_past_on_each_server(cluster: Servers, db: rayft.Database) -> None:
