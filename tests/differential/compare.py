@@ -21,7 +21,7 @@ from neo4j.time import DateTime
 
 from rayft.graph.cypher import prepared
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
-from rayft.graph.cypher.operators.counting import cycles, operator, room
+from rayft.graph.cypher.operators.counting import cycles, loading, operator, room
 from rayft.graph.cypher.operators.paths import reach
 from rayft.graph.cypher.planner import context, planner, writes
 from rayft.graph.cypher.planner.access_paths import unions
@@ -131,11 +131,19 @@ def _invented(root: Root, seed: int) -> Statistics:
     )
 
 
+def _factors_of_few_nodes(compiled: Any, given: Any, *rest: Any) -> loading.Factors:
+    if given is None or len(given.nodes) > 2:
+        raise room.NoRoomError
+    return loading.Factors(compiled, given, *rest)
+
+
 @contextmanager
 def always_counting(*, tiny: bool = False) -> Iterator[None]:
     """Count the matches of small graphs as those of large ones; ``tiny``: in the least pieces."""
     with ExitStack() as stack:
-        stack.enter_context(patch.multiple(count_matches, _FIXED_ROWS=0, _FEW_SOURCES=0))
+        stack.enter_context(
+            patch.multiple(count_matches, _FIXED_ROWS=0, _FEW_SOURCES=0, _MEASURED_ROWS=0)
+        )
         stack.enter_context(patch.multiple(separate_aggregates, _ROWS_MIN=0, _GAIN_MIN=0))
         if tiny:
             stack.enter_context(patch.object(room, "_ENTRIES_MAX", 3))
@@ -144,6 +152,7 @@ def always_counting(*, tiny: bool = False) -> Iterator[None]:
                 patch.multiple(cycles, _PIECE_ROWS=3, _EXACT_BYTES=0, _SHARED_BYTES=1)
             )
             stack.enter_context(patch.object(topology.Topology, "matrix", lambda *_: None))
+            stack.enter_context(patch.object(operator, "Factors", _factors_of_few_nodes))
         yield
 
 

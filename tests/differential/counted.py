@@ -133,13 +133,20 @@ class _Maker:
 
     def aggregate(self) -> str:
         a = self.pick(self.nodes + self.optional * 2)
+        r = self.pick(self.links or [a])
         return self.pick(
             (
                 *["count(*)"] * 4,
                 f"count({self.pick(self.paths or [a])})",
                 *(f"count({a})", f"count({a}.k)", f"sum({a}.k)", f"sum({a}.i / 2.0)"),
                 *(f"avg({a}.k)", f"min({a}.i)", f"max({a}.s)", f"count(DISTINCT {a})"),
-                *(f"sum(DISTINCT {a}.k)", f"sum({self.pick(self.links or [a])}.w)"),
+                *(
+                    f"sum(DISTINCT {a}.k)",
+                    f"sum({r}.w)",
+                    f"avg({r}.w - 1.5)",
+                    f"count({r}.w * {a}.k)",
+                ),
+                *(f"min({r}.w)", f"max({r}.w / 3.0)", f"sum({r}.w * {a}.k)", f"sum({r}.w / 3.0)"),
             )
         )
 
@@ -236,7 +243,13 @@ def check_seed(seed: int, peer: Callable[[list[str]], list[Any]] | None = None) 
                     raise Difference(f"seed {seed}, {way.name}: {error!r}\n  {text}") from error
                 if way is _WAYS[0]:
                     plan = engine.prepare(text).shape.executable(root).plan
-                    kinds["counted"] += p.CountMatches in map(type, walk(plan))
+                    counts = [step for step in walk(plan) if isinstance(step, p.CountMatches)]
+                    kinds["counted"] += bool(counts)
+                    kinds["relationships measured"] += any(
+                        m.subject not in step.pattern.nodes
+                        for step in counts
+                        for m in step.measures
+                    )
         if peer is not None:
             answers["the peer"] = [*map(_bag, peer([create, text, write, text])[1::2])]
         for name, answer in answers.items():

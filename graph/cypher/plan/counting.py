@@ -59,14 +59,15 @@ class NodePlan:
 
 @dataclass(frozen=True, slots=True)
 class Measure:
-    """The column ``name``: ``count``, ``sum``, ``min`` or ``max`` of a value of ``node``.
+    """The column ``name``: ``count``, ``sum``, ``min`` or ``max`` of a value of ``subject``.
 
-    It is taken over the matches that a row stands for. A sum of no values is null.
+    That is a node, or a relationship, whose value may also read its ends. The measure is taken over
+    the matches that a row stands for. A sum of no values is null.
     """
 
     name: str
     function: str
-    node: str
+    subject: str
     value: Expression
 
 
@@ -86,7 +87,8 @@ class CountMatches(Plan):
         weight: the column that says how many rows a row stands for; None if nobody asks. With
             ``weighted``, the input has that column too.
         rows_min: for fewer input rows, listing the matches is expected to take less time.
-        measures: only of a pattern with one term and no cycle, which is counted by one node.
+        measures: only of a pattern that is counted by at most one node. A least or greatest value
+            needs a pattern with one term and no cycle.
     """
 
     input: Plan

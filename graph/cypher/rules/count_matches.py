@@ -12,8 +12,9 @@
 That is possible below DISTINCT, below aggregates that ignore duplicates or can take a weight, and
 in a pattern that is counted or must exist, as long as the steps between handle each row alone and
 are not random. Each longest run of those steps that is a pattern (``counted_patterns.py``) becomes
-one ``CountMatches``, if at most two of its nodes and none of its relationships are asked for, and
-many rows are expected. The other steps pass the weight on (eager aggregation; Yan, Larson 1995).
+one ``CountMatches``, if many rows are expected, and at most two of its nodes are asked for apart
+from what it can aggregate itself. The other steps pass the weight on (eager aggregation; Yan,
+Larson 1995).
 
 The count of one relationship whose far end nobody looks at is a node's ``Degree``. That has no
 fixed cost, so it is used however few rows are expected.
@@ -29,6 +30,7 @@ from typing import Any, NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.effects import is_random_step, steps
 from rayft.graph.cypher.plan.terms import terms_of
+from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, bound_by, only_narrows, read_for
 from rayft.graph.cypher.rules.ends import ends
@@ -59,6 +61,8 @@ _FIXED_ROWS = 2_000
 _FEW_SOURCES = 64
 # The first of so many matches is found sooner than all of them are counted by intersections.
 _MANY_MATCHES = 500
+# A relationship is measured in the time that so many of its matches are listed.
+_MEASURED_ROWS = 3
 # The steps that pass a weight on, as one of the columns of their input.
 _PASSING = (
     p.Extend,
@@ -84,9 +88,9 @@ _MATCHING = (p.BuildPath, p.Expand, p.IndexSeek, p.NodeLabelScan, p.Relationship
 Names = frozenset[str]
 
 
-def count_matches(plan: p.Plan) -> p.Plan:
+def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
     """The plan with ``CountMatches`` where it may be, and is expected to pay."""
-    return _Rewriter().visit(plan, _Place(float(_work(plan) >= _FIXED_ROWS), False))
+    return _Rewriter(statistics).visit(plan, _Place(float(_work(plan) >= _FIXED_ROWS), False))
 
 
 class _Place(NamedTuple):
@@ -117,6 +121,7 @@ class _Asked(NamedTuple):
     reader: p.Aggregation | None  # which may leave its aggregates to the count, as measures
     is_sorted: bool  # the rows below have an order, which groups are to follow
     is_given: bool  # they come from a list or a procedure, whose order groups of their nodes keep
+    statistics: Statistics
 
 
 class _Run(NamedTuple):
@@ -140,7 +145,8 @@ def _work(plan: p.Plan) -> float:
 
 
 class _Rewriter:
-    def __init__(self) -> None:
+    def __init__(self, statistics: Statistics) -> None:
+        self._statistics = statistics
         self._numbers = count(1)
         # A plan that is left as it is gets a second visit. Its entry keeps its id in use.
         self._visited: dict[tuple[int, _Place], tuple[p.Plan, p.Plan]] = {}
@@ -250,7 +256,9 @@ class _Rewriter:
         is_given = any(isinstance(node, (p.Unwind, p.ProcedureCall)) for node in (*below, *chain))
         rows, at = _Rows(self.visit(top, place)), 0
         while at < len(chain):
-            asked = _Asked(needs[at:], None if rows.weight else reader, is_sorted, is_given)
+            asked = _Asked(
+                needs[at:], None if rows.weight else reader, is_sorted, is_given, self._statistics
+            )
             run = _longest_run(chain[at:], asked, place._replace(rows=0.0) if is_indexed else place)
             if run is None:
                 rows = self._passed(rows, chain[at], counts, place)
@@ -334,9 +342,12 @@ def _longest_run(chain: Sequence[Any], asked: _Asked, place: _Place) -> _Run | N
 def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place) -> _Run | None:
     """The run of steps that has been gathered, if it can be counted and that is expected to pay."""
     pattern, needed = gathered.pattern(), asked.needs[len(run) - 1]
-    if pattern is None or not needed.isdisjoint(gathered.columns - {*pattern.nodes}):
+    if pattern is None:
         return None
-    if len(pattern.links) == 1 and pattern.links[0].tests:  # each is looked at in either way
+    links = [link for link in pattern.links if link.relationship in needed]
+    if needed & gathered.columns - {*pattern.nodes, *(link.relationship for link in links)}:
+        return None
+    if len(pattern.links) == 1 and (links or pattern.links[0].tests):  # each is looked at anyway
         return None
     if (degree := _as_degree(gathered, run[0], needed)) is not None:
         return _Run(run, degree, {})
@@ -347,7 +358,13 @@ def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place
     fixed = _FIXED_ROWS * (len(pattern.links) + len(terms or ()))
     if terms is None or work * place.rows < fixed:
         return None
-    measurables = frozenset() if asked.reader is None else measurable(asked.reader)
+    measured_rows = sum([asked.statistics.relationships_of(link.types) for link in links])
+    if work * place.rows < _MEASURED_ROWS * measured_rows:
+        return None
+    is_tree = len(pattern.links) + 1 == len(pattern.nodes) and len(terms) == 1
+    measurables: Names = frozenset()
+    if asked.reader is not None and len(run) == len(asked.needs):
+        measurables = measurable(asked.reader, pattern, is_tree=is_tree)
     kept, anchored = tuple(sorted(needed - gathered.columns)), gathered.anchor is not None
     is_apart = bool(kept) or asked.is_sorted or (place.is_inner and anchored)
     is_apart = is_apart or (asked.is_given and gathered.anchor in needed - measurables)
@@ -355,11 +372,11 @@ def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place
         return None
     first = {*pattern.nodes[: int(is_apart)]}
     axes = first | (needed & {*pattern.nodes})
-    is_tree = len(pattern.links) + 1 == len(pattern.nodes) and len(terms) == 1
-    measured = (axes - first) & measurables
-    if not is_tree or len(run) < len(asked.needs) or len(axes - measured) != 1:
-        measured = set()
-    axes -= measured
+    fewest = first | (axes - measurables)
+    if len(fewest) == 1 or (links and not fewest):
+        axes = fewest
+    if links and (len(fewest) > 1 or any(link.relationship not in measurables for link in links)):
+        return None
     if len(axes) > p.OUTPUTS_MAX or len(axes) == len(pattern.nodes):
         return None
     outputs = tuple(name for name in pattern.nodes if name in needed & axes)

@@ -58,7 +58,7 @@ RULES: dict[str, _Rule] = {
     "separate_aggregates": _at_each_node(separate_aggregates),
     "prune_columns": lambda plan, given: prune_columns(plan, given.names),
     "reach": lambda plan, _: reach(plan),
-    "count_matches": lambda plan, _: count_matches(plan),
+    "count_matches": lambda plan, given: count_matches(plan, given.statistics),
     "ends": lambda plan, _: ends(plan),
 }
 

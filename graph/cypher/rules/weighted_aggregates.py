@@ -1,8 +1,8 @@
 """Aggregates over rows that stand for many, for ``count_matches.py``.
 
 A weight makes ``count(*)`` a sum of weights, and is a second argument of ``sum`` and ``avg``. An
-aggregate of one node's value can also be left to the ``CountMatches`` below as a *measure*. That
-gives it for each of its rows, and the aggregation only combines these.
+aggregate of the value of one node or relationship can also be left to the ``CountMatches`` below
+as a *measure*. That gives it for each of its rows, and the aggregation only combines these.
 """
 
 from __future__ import annotations
@@ -26,28 +26,47 @@ def takes_weights(item: p.AggregateItem) -> bool:
     return item.function in ("count", "sum", "avg") or not heeds_duplicates(item)
 
 
-def measurable(plan: p.Aggregation) -> frozenset[str]:
-    """The variables that are read by nothing but aggregates which could be measures."""
+def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool) -> frozenset[str]:
+    """The variables of a pattern that are read by nothing but aggregates which could be measures.
+
+    Unless the pattern ``is_tree``, with one term, only sums and counts of relationships can be.
+    """
     found, others = set[str](), free_variables(tuple(key for _, key in plan.keys))
     for item in plan.aggregates:
         names = free_variables(item.arguments)
-        if len(names) == 1 and (heeds_duplicates(item) or item.function in IGNORE_DUPLICATES):
+        subject = _subject(names, pattern)
+        if is_tree:
+            fits = heeds_duplicates(item) or item.function in IGNORE_DUPLICATES
+        else:
+            fits = heeds_duplicates(item) and subject not in pattern.nodes
+        if fits and subject is not None:
             found |= names
         else:
             others |= names
     return frozenset(found - others)
 
 
+def _subject(names: frozenset[str], pattern: p.CountedPattern) -> str | None:
+    """The one node that a value reads, or the relationship that it reads with at most its ends."""
+    for link in pattern.links:
+        if link.role == "each" and names - {link.source, link.target} == {link.relationship}:
+            return link.relationship
+    return next((node for node in pattern.nodes if names == {node}), None)
+
+
 def with_weights(
     plan: p.Aggregation, rows: p.Plan, weight: str | None, fresh: Callable[[str], str]
 ) -> p.Aggregation:
-    """The aggregation over ``rows``. It measures the nodes of their pattern that they lack."""
-    hidden = {*rows.pattern.nodes} - {*rows.outputs} if isinstance(rows, p.CountMatches) else set()
-    measures: list[p.Measure] = []
+    """The aggregation over ``rows``. It measures the variables of their pattern that they lack."""
+    hidden, measures = set[str](), list[p.Measure]()
+    if isinstance(rows, p.CountMatches):
+        pattern = rows.pattern
+        hidden = {*pattern.nodes, *(link.relationship for link in pattern.links)} - {*rows.outputs}
 
     def measured(function: str, value: Expression) -> Variable:
-        (node,) = free_variables(value)
-        measures.append(p.Measure(fresh(function), function, node, value))
+        subject = _subject(free_variables(value), pattern)
+        assert subject is not None, "only what is measurable is left out of the rows"
+        measures.append(p.Measure(fresh(function), function, subject, value))
         return Variable(measures[-1].name)
 
     items = []

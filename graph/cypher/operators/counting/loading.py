@@ -14,12 +14,12 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from rayft.graph.cypher.operators.base import Execution, Operator, by_bytes, slices, true_rows
-from rayft.graph.cypher.operators.counting.factors import Pairs, Weights, places_in
+from rayft.graph.cypher.operators.counting.factors import Pairs, Weights, csr, places_in
 from rayft.graph.cypher.operators.counting.network import Network
 from rayft.graph.cypher.operators.counting.room import CannotCountError, Room
 from rayft.graph.cypher.operators.expand import DIRECTIONS, expand_pieces
 from rayft.graph.cypher.operators.scans import with_ends
-from rayft.graph.cypher.plan import CountedPattern, NodePlan
+from rayft.graph.cypher.plan import CountedPattern, Link, NodePlan
 from rayft.graph.cypher.plan.terms import Term, common_types
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.runtime.budget import vector_bytes
@@ -27,6 +27,8 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.grouping import concat_values
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.storage.adjacency import BUILDING_BYTES, AdjacencyMatrix, Edges, matrix_between
+from rayft.graph.storage.adjacency.runs import concatenated, taken
+from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
@@ -38,6 +40,8 @@ _TESTED_ROWS = 1 << 17
 # it is sooner multiplied whole. A larger part is copied if that spares tests of its targets.
 _COPIED_SHARE, _TESTED_SHARE = 12, 2
 _SAMPLED_NODES = 256
+# What each relationship of a link takes that is a variable: its ids, and a row in two factors.
+_OPENED_BYTES = 64
 # Links that are one relationship: the number of each, and whether it lies the other way round.
 Members = tuple[tuple[int, bool], ...]
 Terms = Mapping[Term, int]
@@ -68,7 +72,8 @@ class Factors:
     ``weights`` has those of each variable, in the order of the pattern's nodes.
 
     Raises:
-        CannotCountError: they do not fit into the room, or the pattern has too many terms.
+        NoRoomError: they do not fit into the room.
+        CannotCountError: the pattern has too many terms.
     """
 
     __slots__ = (
@@ -109,15 +114,12 @@ class Factors:
             if number + 1 < len(links):
                 self._narrow(number, number + 1)
 
-    def network(self, term: Term) -> Network | None:
-        """The network of a term; None if it is plain that its count is 0."""
+    def network(self, term: Term, without: int | None = None) -> Network | None:
+        """The network of a term, maybe without a link; None if it is plain that its count is 0."""
         network = Network({first: self.weights[first] for first in term.nodes})
-        groups: dict[int, Members] = {}
-        for number, link in enumerate(self._compiled.pattern.links):
-            first = term.links[number]
-            is_turned = term.nodes[self._ends[number][0]] != term.nodes[self._ends[first][0]]
-            if link.role != "none" or number in term.present:
-                groups[first] = (*groups.get(first, ()), (number, is_turned))
+        groups = self._groups(term)
+        if without is not None:
+            del groups[term.links[without]]
         ends = {first: [term.nodes[end] for end in self._ends[first]] for first in groups}
         for first, (source, target) in ends.items():
             if source == target:
@@ -130,13 +132,49 @@ class Factors:
                 network.link(source, target, self._pairs_of(groups[first]))
         return None if network.is_empty else network
 
-    def values(self, value: Compiled, name: str, nodes: IntArray) -> Vector:
-        """What an expression gives for each of some nodes (at least one) of a variable."""
+    def opened(self, term: Term, number: int, variable: int) -> tuple[Network, Chunk] | None:
+        """The network of a term in which a link is a new ``variable`` between its two ends.
+
+        The chunk has the link's relationships with their ends. Its rows are the variable's "nodes".
+        """
+        network = self.network(term, without=number)
+        if network is None:
+            return None
+        members = self._groups(term)[term.links[number]]
+        source, target = (term.nodes[end] for end in self._ends[members[0][0]])
+        parts = []
+        for edges in self._fitting(members, network.weights[source].nodes):
+            parts.append(edges if source != target else taken(edges, edges[0] == edges[2]))
+            self._room.hold(_OPENED_BYTES * len(parts[-1][0]))
+        edges = concatenated(parts)
+        del parts
+        if not len(edges[0]):
+            return None
+        rows, ones = np.arange(len(edges[0]) + 1), np.ones(len(edges[0]))
+        network.add(variable, Weights(rows[:-1]))
+        for end, ids in {source: edges[0], target: edges[2]}.items():
+            nodes, columns = numbered(ids)
+            matrix = csr(ones, columns, rows, len(nodes))
+            network.link(variable, end, Pairs(rows[:-1], nodes, matrix, is_simple=True))
+        return network, self._columns(number, edges, dict(members)[number])
+
+    def values(self, value: Compiled, rows: Chunk) -> Vector:
+        """What an expression gives for each of some rows."""
         found = []
-        for part in self._evaluated(value, Chunk({name: Vector(Kind.NODE, nodes)}, len(nodes))):
+        for part in self._evaluated(value, rows):
             self._room.hold(vector_bytes(part))
             found.append(part)
         return concat_values(found)
+
+    def _groups(self, term: Term) -> dict[int, Members]:
+        """The links that are one relationship in a term, by the first of them."""
+        groups: dict[int, Members] = {}
+        for number, link in enumerate(self._compiled.pattern.links):
+            first = term.links[number]
+            is_turned = term.nodes[self._ends[number][0]] != term.nodes[self._ends[first][0]]
+            if link.role != "none" or number in term.present:
+                groups[first] = (*groups.get(first, ()), (number, is_turned))
+        return groups
 
     # nodes
 
@@ -199,16 +237,20 @@ class Factors:
                 self._loops[members] = Weights(np.empty(0, dtype=np.int64))
         return self._loops[members]
 
-    def _pairs_of(self, members: Members) -> Pairs:
-        """The relationships that fit all of some links, as they lie for the first of those."""
-        if members in self._pairs:
-            return self._pairs[members]
+    def _ways(self, members: Members) -> tuple[list[Link], list[Direction], Direction]:
+        """Some links, the direction of each as the first one lies, and the one that fits all."""
         links = [self._compiled.pattern.links[number] for number, _ in members]
         ways = [
             flipped(link.direction) if is_turned else link.direction
             for link, (_, is_turned) in zip(links, members, strict=True)
         ]
-        direction = next((way for way in ways if way is not Direction.BOTH), Direction.BOTH)
+        return links, ways, next((w for w in ways if w is not Direction.BOTH), Direction.BOTH)
+
+    def _pairs_of(self, members: Members) -> Pairs:
+        """The relationships that fit all of some links, as they lie for the first of those."""
+        if members in self._pairs:
+            return self._pairs[members]
+        links, ways, direction = self._ways(members)
         types, has_tests = common_types(links), any(link.tests for link in links)
         for link, way, (number, is_turned) in zip(links, ways, members, strict=True):
             is_narrowest = way is direction and common_types([link]) == types
@@ -218,7 +260,7 @@ class Factors:
         given = self.weights.get(self._ends[members[0][0]][0])
         nodes = None if given is None else given.nodes
         pairs = None if has_tests else self._stored(members[0][0], nodes, direction, types)
-        pairs = pairs or self._read(members, nodes, direction, types)
+        pairs = pairs or self._read(members, nodes)
         self._pairs[members] = pairs = pairs if links[0].role == "each" else pairs.marks()
         return pairs
 
@@ -247,24 +289,24 @@ class Factors:
         self._room.hold(24 * _entries(matrix, places))
         return pairs.from_some(places)
 
-    def _read(
-        self,
-        members: Members,
-        nodes: IntArray | None,
-        direction: Direction,
-        types: tuple[str, ...] | None,
-    ) -> Pairs:
+    def _read(self, members: Members, nodes: IntArray | None) -> Pairs:
         sources, targets = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
         with self._room.scope():
-            for edges in self._edges(nodes, direction, types):
-                for number, is_turned in members:
-                    edges = self._passing(number, edges, is_turned)
+            for edges in self._fitting(members, nodes):
                 self._room.hold(BUILDING_BYTES * len(edges[0]))
                 sources.append(edges[0])
                 targets.append(edges[2])
             pairs = Pairs.of(matrix_between(np.concatenate(sources), np.concatenate(targets)))
         self._room.hold(pairs.size_bytes)
         return pairs
+
+    def _fitting(self, members: Members, nodes: IntArray | None) -> Iterator[Edges]:
+        """The relationships of some nodes, or of all, that fit all of some links."""
+        links, _, direction = self._ways(members)
+        for edges in self._edges(nodes, direction, common_types(links)):
+            for number, is_turned in members:
+                edges = self._passing(number, edges, is_turned)
+            yield edges
 
     def _edges(
         self, nodes: IntArray | None, direction: Direction, types: tuple[str, ...] | None
@@ -285,15 +327,18 @@ class Factors:
 
     def _passing(self, number: int, edges: Edges, is_turned: bool) -> Edges:
         """The relationships that pass the tests of a link."""
+        for test in self._compiled.tests[number]:
+            whole = self._columns(number, edges, is_turned)
+            masks = [np.empty(0, dtype=np.bool_), *map(true_rows, self._evaluated(test, whole))]
+            edges = taken(edges, np.concatenate(masks).nonzero()[0])
+        return edges
+
+    def _columns(self, number: int, edges: Edges, is_turned: bool) -> Chunk:
+        """Relationships as rows with the variables of a link."""
         link = self._compiled.pattern.links[number]
         names = (link.source, link.relationship, link.target)[:: -1 if is_turned else 1]
         kinds = Kind.NODE, Kind.RELATIONSHIP, Kind.NODE
-        for test in self._compiled.tests[number]:
-            whole = Chunk(dict(zip(names, map(Vector, kinds, edges), strict=True)), len(edges[0]))
-            masks = [np.empty(0, dtype=np.bool_), *map(true_rows, self._evaluated(test, whole))]
-            kept = np.concatenate(masks).nonzero()[0]
-            edges = edges[0].take(kept), edges[1].take(kept), edges[2].take(kept)
-        return edges
+        return Chunk(dict(zip(names, map(Vector, kinds, edges), strict=True)), len(edges[0]))
 
     def _evaluated(self, value: Compiled, rows: Chunk) -> Iterator[Vector]:
         execution, budget = self._execution, self._execution.budget

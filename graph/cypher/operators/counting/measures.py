@@ -1,58 +1,140 @@
-"""Aggregates of a value of one node, over the matches of a pattern without cycles.
+"""Aggregates of a value of one node or one relationship, over the matches of a pattern.
 
-A sum is a count in which the node's weight is its value. The least or greatest value is handed
-along the path from its node to the node by which matches are counted.
+A sum is a count in which the node's weight is its value, so it adds up over terms as a count does.
+The least or greatest value is handed along the path from its node to the node by which matches are
+counted, which needs one term without a cycle. A relationship is treated as a node between its ends.
 """
 
 from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
 
 import numpy as np
 
 from rayft.graph.cypher.operators.counting.elimination import counted
 from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Weights, places_in
+from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors
 from rayft.graph.cypher.operators.counting.network import Network
 from rayft.graph.cypher.operators.counting.room import CannotCountError, Room
 from rayft.graph.cypher.operators.sort import permutation
-from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.cypher.plan import Measure
+from rayft.graph.cypher.plan.terms import Term
+from rayft.graph.cypher.runtime.budget import Budget, vector_bytes
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["Measurer"]
 
+# To subtract terms would round floats, unless they are whole multiples of this, as 3.5 is.
+_FLOAT_UNIT = 2.0**-10
+
+
+class _Part(NamedTuple):
+    """A term's network, the variable that is measured, and the ``rows`` for that one's nodes."""
+
+    coefficient: int
+    network: Network
+    axis: int
+    variable: int
+    rows: Chunk
+
 
 class Measurer:
-    """Aggregates for some ``nodes`` of the variable ``axis``, which have ``counts`` matches each.
+    """Aggregates for the nodes of the variable ``axis`` that have matches, as many as ``counts``.
 
-    Each method takes a variable, and the ``values`` of the nodes that the network has for it.
+    ``networks`` has the terms that may have matches, the whole pattern first.
     """
 
-    __slots__ = ("_axis", "_counts", "_network", "_nodes", "_room")
+    __slots__ = ("_axis", "_counts", "_factors", "_networks", "_nodes", "_room")
 
     def __init__(
-        self, network: Network, axis: int, nodes: IntArray, counts: Floats, room: Room
+        self,
+        factors: Factors,
+        networks: dict[Term, Network],
+        axis: int,
+        counts: Weights,
+        room: Room,
     ) -> None:
-        self._network, self._axis, self._room = network, axis, room
-        self._nodes, self._counts = nodes, counts
+        self._factors, self._networks, self._axis, self._room = factors, networks, axis, room
+        self._nodes, self._counts = counts.nodes, counts.dense(counts.nodes)
 
-    def count(self, variable: int, values: Vector) -> Vector:
-        is_null = values.null_mask()
-        counts = self._weighed(variable, ~is_null) if is_null.any() else self._counts
-        return Vector(Kind.INT, counts.astype(np.int64))
+    def columns(
+        self, measures: Sequence[Measure], compiled: CompiledPattern, budget: Budget
+    ) -> dict[str, Vector]:
+        """The column of each measure. Raises ``CannotCountError`` unless it would be exact."""
+        columns: dict[str, Vector] = {}
+        for subject in dict.fromkeys(measure.subject for measure in measures):
+            found: dict[str, Vector] = {}
+            with self._room.scope():
+                parts = self._parts(subject, compiled)
+                values = {}  # an average has two measures of one value
+                for measure, value in zip(measures, compiled.values, strict=True):
+                    if measure.subject != subject:
+                        continue
+                    if measure.value not in values:
+                        values[measure.value] = [self._factors.values(value, p.rows) for p in parts]
+                    found[measure.name] = self._of(measure, parts, values[measure.value], budget)
+            self._room.hold(sum(map(vector_bytes, found.values())))
+            columns |= found
+        return columns
 
-    def sum(self, variable: int, values: Vector) -> Vector:
-        """Null where there is no value. Raises ``CannotCountError`` unless it would be exact."""
-        is_null = values.null_mask()
-        if is_null.all():
+    def _parts(self, subject: str, compiled: CompiledPattern) -> list[_Part]:
+        names, parts = compiled.pattern.nodes, []
+        links = [link.relationship for link in compiled.pattern.links]
+        for term, shared in self._networks.items():
+            axis = term.nodes[self._axis]
+            if subject in names:
+                network, variable = shared, term.nodes[names.index(subject)]
+                nodes = network.weights[variable].nodes
+                rows = Chunk({subject: Vector(Kind.NODE, nodes)}, len(nodes))
+            elif opened := self._factors.opened(term, links.index(subject), variable := len(names)):
+                network, rows = opened
+                network.sum_leaves((axis, variable))
+                kept = network.weights[variable].nodes
+                rows = rows if len(kept) == rows.length else rows.take(kept, len(kept))
+            else:
+                continue
+            if not network.is_empty:
+                parts.append(_Part(self._factors.terms[term], network, axis, variable, rows))
+        return parts
+
+    def _of(
+        self, measure: Measure, parts: list[_Part], values: list[Vector], budget: Budget
+    ) -> Vector:
+        if measure.function == "count":
+            return Vector(Kind.INT, self._count(parts, values).astype(np.int64))
+        if measure.function == "sum":
+            return self._sum(parts, values)
+        if len(parts) > 1:  # as the graph has loops
+            raise CannotCountError
+        return self._extreme(parts[0], values[0], budget, greatest=measure.function == "max")
+
+    def _count(self, parts: list[_Part], values: list[Vector]) -> Floats:
+        present = [~vector.null_mask() for vector in values]
+        return self._counts if all(map(np.all, present)) else self._weighed(parts, present)
+
+    def _sum(self, parts: list[_Part], values: list[Vector]) -> Vector:
+        """Null where there is no value."""
+        kinds = {vector.kind for vector in values if not vector.null_mask().all()}
+        if not kinds:
             return Vector.nulls(Kind.INT, len(self._nodes))
-        if values.kind not in (Kind.INT, Kind.FLOAT):
+        if kinds not in ({Kind.INT}, {Kind.FLOAT}):
             raise CannotCountError
-        numbers = np.where(is_null, 0.0, values.data)
-        limit = EXACT_MAX if values.kind is Kind.INT else np.inf
-        if not float(np.abs(numbers).max()) * float(self._counts.max()) < limit:
+        (kind,) = kinds
+        numbers = [np.where(v.null_mask(), 0.0, v.data if v.kind is kind else 0.0) for v in values]
+        limit, most = EXACT_MAX if kind is Kind.INT else np.inf, float(self._counts.max())
+        if len(parts) > 1:  # no term has more matches than the first
+            whole = self._weighed(parts[:1], [np.ones(len(numbers[0]))])
+            most = float(whole.max()) * sum([abs(part.coefficient) for part in parts])
+            limit = EXACT_MAX if kind is Kind.INT else EXACT_MAX * _FLOAT_UNIT
+        if not all(float(np.abs(some).max()) * most < limit for some in numbers):
             raise CannotCountError
-        valid = self.count(variable, values).data > 0 if is_null.any() else None
-        return Vector.of(values.kind, self._weighed(variable, numbers), valid)
+        if len(parts) > 1 and kind is Kind.FLOAT and any((n % _FLOAT_UNIT).any() for n in numbers):
+            raise CannotCountError
+        valid = self._count(parts, values) > 0
+        return Vector.of(kind, self._weighed(parts, numbers), None if valid.all() else valid)
 
-    def extreme(self, variable: int, values: Vector, budget: Budget, *, greatest: bool) -> Vector:
+    def _extreme(self, part: _Part, values: Vector, budget: Budget, *, greatest: bool) -> Vector:
         is_null, sign = values.null_mask(), 1.0 if greatest else -1.0
         order, keys = None, np.zeros(len(values))
         if values.kind is Kind.INT:
@@ -61,24 +143,28 @@ class Measurer:
             chunk = Chunk({"value": values}, len(values))
             order = permutation(chunk, (("value", False),), None, budget)
             keys[order] = np.arange(len(order))
-        best = self._greatest(variable, np.where(is_null, -np.inf, sign * keys))
+        best = self._greatest(part, np.where(is_null, -np.inf, sign * keys))
         is_found = best > -np.inf
         found = np.where(is_found, sign * best, 0).astype(np.int64)
         if order is None:
             return Vector(Kind.INT, found, None if is_found.all() else is_found)
         return values.take(np.where(is_found, order.take(found), is_null.argmax()))
 
-    def _weighed(self, variable: int, numbers: Floats | BoolArray) -> Floats:
-        network = self._network.copy()
-        network.weigh(variable, Weights.of(network.weights[variable].nodes, numbers))
-        network.weigh(self._axis, Weights(self._nodes))
-        found: Floats = counted(network, [(self._axis, self._nodes)], self._room)
-        return found
+    def _weighed(self, parts: list[_Part], numbers: Sequence[Floats | BoolArray]) -> Floats:
+        """The count in which each node of the measured variable counts as its number."""
+        total = np.zeros(len(self._nodes))
+        for part, own in zip(parts, numbers, strict=True):
+            network = part.network.copy()
+            network.weigh(part.variable, Weights.of(network.weights[part.variable].nodes, own))
+            network.weigh(part.axis, Weights(self._nodes))
+            total += part.coefficient * counted(network, [(part.axis, self._nodes)], self._room)
+        return total
 
-    def _greatest(self, variable: int, keys: Floats) -> Floats:
-        network, nodes = self._network.copy(), self._network.weights[variable].nodes
-        network.sum_leaves((self._axis, variable))
-        while variable != self._axis:
+    def _greatest(self, part: _Part, keys: Floats) -> Floats:
+        network, variable = part.network.copy(), part.variable
+        nodes = network.weights[variable].nodes
+        network.sum_leaves((part.axis, variable))
+        while variable != part.axis:
             self._room.check()
             ((onward, pairs),) = network.links[variable].items()
             allowed = network.weights[variable].nodes

@@ -4,15 +4,15 @@ It adds up the counts of a pattern's terms (``plan/terms.py``). Counts by two no
 piece of the first one's candidates at a time, so they need not fit into memory together.
 
 A batch is left to the operators that list the matches if it is small, if a LIMIT may need only a
-few of them, if there is no room for the factors, or if a test fails for a node: that node may be
-in no match.
+few of them, if there is no room even to count it in pieces (``dividing.py``), or if a test fails
+for a node: that node may be in no match.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 
@@ -23,6 +23,7 @@ from rayft.graph.cypher.operators.base import (
     entity_ids,
     slices,
 )
+from rayft.graph.cypher.operators.counting.dividing import Counts, counted_in_pieces
 from rayft.graph.cypher.operators.counting.elimination import (
     counted,
     pair_bounds,
@@ -33,10 +34,10 @@ from rayft.graph.cypher.operators.counting.factors import EXACT_MAX, Floats, Wei
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern, Factors, Terms
 from rayft.graph.cypher.operators.counting.measures import Measurer
 from rayft.graph.cypher.operators.counting.network import Network, pieces
-from rayft.graph.cypher.operators.counting.room import CannotCountError, Room
+from rayft.graph.cypher.operators.counting.room import CannotCountError, NoRoomError, Room
 from rayft.graph.cypher.plan import OUTPUTS_MAX, CountMatches
 from rayft.graph.cypher.plan.terms import Term
-from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes, vector_bytes
+from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, too_large
 from rayft.graph.storage.base.distinct import numbered, spans
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
@@ -46,14 +47,6 @@ __all__ = ["CountMatchesOperator"]
 # A batch of input rows takes at most this part of the memory that is left, and so many bytes.
 _BATCH_SHARE = 16
 _BATCH_BYTES_MAX = 1 << 26
-
-
-class _Counts(NamedTuple):
-    """A count for each row of ``nodes``, which has a column for each axis; the first ascends."""
-
-    nodes: tuple[IntArray, ...]
-    values: Floats
-    measures: dict[str, Vector]
 
 
 class CountMatchesOperator(Operator):
@@ -108,6 +101,7 @@ class CountMatchesOperator(Operator):
         plan, budget = self.plan, execution.budget
         is_apart = plan.apart or (bool(execution.carried) and execution.argument.length > 1)
         axes = tuple(dict.fromkeys((*plan.pattern.nodes[: int(is_apart)], *plan.outputs)))
+        axes = axes or plan.pattern.nodes[: int(bool(plan.measures))]
         axes_max = 1 if plan.measures else OUTPUTS_MAX
         is_possible = len(axes) <= axes_max and not execution.context.root.dangling
         is_possible = is_possible and (plan.anchored or (rows.length == 1 and not is_apart))
@@ -141,9 +135,7 @@ class CountMatchesOperator(Operator):
             given = Weights(nodes)
             if not is_apart and (plan.weighted or len(nodes) < len(ids)):
                 given = Weights(nodes, np.bincount(places, self._weights(rows)).astype(np.float64))
-        factors = Factors(self.compiled, given, execution, room)
-        variables = [names.index(name) for name in axes]
-        for counts in self._sums(factors, variables, execution.budget, room):
+        for counts in self._all_sums(given, [*map(names.index, axes)], execution, room):
             if is_apart:
                 yield from self._joined(execution, rows, (nodes, places), axes, counts)
                 continue
@@ -155,7 +147,7 @@ class CountMatchesOperator(Operator):
         plan = self.plan
         return rows.columns[plan.weight].data * 1.0 if plan.weight and plan.weighted else None
 
-    def _chunk(self, columns: dict[str, Vector], axes: Sequence[str], counts: _Counts) -> Chunk:
+    def _chunk(self, columns: dict[str, Vector], axes: Sequence[str], counts: Counts) -> Chunk:
         for name, nodes in zip(axes, counts.nodes, strict=True):
             if name in self.plan.outputs:
                 columns[name] = Vector(Kind.NODE, nodes)
@@ -169,7 +161,7 @@ class CountMatchesOperator(Operator):
         rows: Chunk,
         firsts: tuple[IntArray, IntArray],
         axes: Sequence[str],
-        counts: _Counts,
+        counts: Counts,
     ) -> Iterator[Chunk]:
         """Each input row with the counts of its first node; ``firsts`` has these, ``numbered``."""
         heads = np.flatnonzero(np.diff(counts.nodes[0], prepend=-1))
@@ -191,45 +183,47 @@ class CountMatchesOperator(Operator):
             columns = {name: rows.columns[name].take(parents) for name in names}
             nodes = tuple(column.take(places) for column in counts.nodes)
             measures = {name: column.take(places) for name, column in counts.measures.items()}
-            yield self._chunk(columns, axes, _Counts(nodes, values, measures))
+            yield self._chunk(columns, axes, Counts(nodes, values, measures))
+
+    def _all_sums(
+        self, given: Weights | None, variables: list[int], execution: Execution, room: Room
+    ) -> Iterator[Counts]:
+        """The counts for the given first nodes, or for any: all at once if that fits."""
+
+        def count(first: Weights | None) -> Iterator[Counts]:
+            factors = Factors(self.compiled, first, execution, room)
+            return self._sums(factors, variables, execution.budget, room)
+
+        used_bytes = execution.budget.used_bytes
+        try:
+            with room.scope():
+                yield from count(given)
+            return
+        except NoRoomError:
+            execution.budget.release(execution.budget.used_bytes - used_bytes)
+        execution.ascending.discard(self)
+        if counts := counted_in_pieces(count, self.plan.pattern, given, execution, room):
+            yield counts
 
     def _measured(
         self, factors: Factors, axis: int, budget: Budget, room: Room
-    ) -> Iterator[_Counts]:
-        """The counts of a pattern with measures, which is one term."""
-        if len(factors.terms) > 1:  # as the graph has loops
-            raise CannotCountError
-        (term,), measures = factors.terms, self.plan.measures
-        variables = [self.plan.pattern.nodes.index(measure.node) for measure in measures]
-        if (network := factors.network(term)) is None:
-            return
-        network.sum_leaves((axis, *variables))
-        nodes = network.weights[axis].nodes
-        found = Weights.of(
-            nodes, self._sum(factors.terms, iter([(term, network.copy())]), [axis], [nodes], room)
-        )
-        if not len(found.nodes):
-            return
-        counts = found.dense(found.nodes)
-        measurer, columns = Measurer(network, axis, found.nodes, counts, room), {}
-        for measure, variable, value in zip(measures, variables, self.compiled.values, strict=True):
-            with room.scope():
-                values = factors.values(value, measure.node, network.weights[variable].nodes)
-                if measure.function in ("min", "max"):
-                    column = measurer.extreme(
-                        variable, values, budget, greatest=measure.function == "max"
-                    )
-                else:
-                    column = (measurer.sum if measure.function == "sum" else measurer.count)(
-                        variable, values
-                    )
-            room.hold(vector_bytes(column))
-            columns[measure.name] = column
-        yield _Counts((found.nodes,), counts, columns)
+    ) -> Iterator[Counts]:
+        """The counts of a pattern with measures."""
+        names, nodes = self.plan.pattern.nodes, factors.weights[axis].nodes
+        subjects = [names.index(m.subject) for m in self.plan.measures if m.subject in names]
+        networks = {term: net for term in factors.terms if (net := factors.network(term))}
+        for term, network in networks.items():
+            network.sum_leaves([term.nodes[variable] for variable in (axis, *subjects)])
+        copies = ((term, network.copy()) for term, network in networks.items())
+        found = Weights.of(nodes, self._sum(factors.terms, copies, [axis], [nodes], room))
+        if len(found.nodes):
+            measurer = Measurer(factors, networks, axis, found, room)
+            columns = measurer.columns(self.plan.measures, self.compiled, budget)
+            yield Counts((found.nodes,), found.dense(found.nodes), columns)
 
     def _sums(
         self, factors: Factors, variables: list[int], budget: Budget, room: Room
-    ) -> Iterator[_Counts]:
+    ) -> Iterator[Counts]:
         """The counts that are not 0, in pieces that are not empty."""
         if self.plan.measures:
             yield from self._measured(factors, variables[0], budget, room)
@@ -240,7 +234,7 @@ class CountMatchesOperator(Operator):
         if len(variables) < 2:
             total = np.atleast_1d(self._sum(factors.terms, networks, variables, nodes, room))
             if len(found := np.flatnonzero(total > 0)):
-                yield _Counts(tuple(axis.take(found) for axis in nodes), total.take(found), {})
+                yield Counts(tuple(axis.take(found) for axis in nodes), total.take(found), {})
             return
         held: list[tuple[Term, Network]] = []
         for term, network in networks:
@@ -262,7 +256,7 @@ class CountMatchesOperator(Operator):
                 ends = some.repeat(np.diff(total.indptr)), nodes[1].take(total.indices)
                 with room.scope():
                     room.hold(28 * total.nnz)
-                    yield _Counts(ends, total.data, {})
+                    yield Counts(ends, total.data, {})
 
     def _sum(
         self,

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 from rayft.graph.cypher.runtime.budget import Budget
 
-__all__ = ["CannotCountError", "Room"]
+__all__ = ["CannotCountError", "NoRoomError", "Room"]
 
 # An entry of a sparse product takes so much while it is made and added to others.
 _ENTRY_BYTES = 96
@@ -17,6 +17,10 @@ _ENTRIES_MAX = 1 << 19
 
 class CannotCountError(Exception):
     """The matches of a pattern must be listed, because there is no room or precision to count."""
+
+
+class NoRoomError(CannotCountError):
+    """The factors of a count do not fit into memory. Those of fewer matches may."""
 
 
 class Room:
@@ -40,18 +44,19 @@ class Room:
         return 2 * size_bytes + self._held_bytes <= self._budget.left_bytes
 
     def hold(self, size_bytes: int) -> None:
-        """Count memory until the scope ends. Raises ``CannotCountError`` if there is none."""
+        """Count memory until the scope ends. Raises ``NoRoomError`` if there is none."""
         self.check()
         if not self.have_left and not self.has(size_bytes):
-            raise CannotCountError
+            raise NoRoomError
         self._held_bytes += size_bytes
         self._budget.charge(size_bytes)
 
     @contextmanager
-    def scope(self) -> Iterator[None]:
-        before = self._held_bytes
+    def scope(self, *, of_all: bool = False) -> Iterator[None]:
+        """Release at the end what was held; ``of_all``: also what failed operators have left."""
+        before, used_bytes = self._held_bytes, self._budget.used_bytes
         try:
             yield
         finally:
-            self._budget.release(self._held_bytes - before)
-            self._held_bytes = before
+            held_bytes, self._held_bytes = self._held_bytes - before, before
+            self._budget.release(self._budget.used_bytes - used_bytes if of_all else held_bytes)

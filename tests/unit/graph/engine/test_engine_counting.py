@@ -14,7 +14,7 @@ import pytest
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler import walk
-from rayft.graph.cypher.operators.counting import cycles
+from rayft.graph.cypher.operators.counting import cycles, operator
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.counting.room import CannotCountError
 from rayft.graph.cypher.planner.samples import Sample
@@ -29,6 +29,7 @@ from tests.unit.graph.engine.engine_support import Graph
 
 HUB = 2_000  # its nodes on either side
 THROUGH = "MATCH (a:A)-[:R]->(h:H)-[:S]->(b:B)"
+RATED = "MATCH (a:A)-[:R]->(h:H)-[s:S]->(b:B)"
 
 
 def _own(graph):
@@ -41,7 +42,16 @@ def _own(graph):
 def _hub():
     return Graph(
         f"CREATE (h:H) FOREACH (i IN range(1, {HUB}) | CREATE (:A {{i: i}})-[:R]->(h))"
-        f" FOREACH (i IN range(1, {HUB}) | CREATE (h)-[:S]->(:B {{i: i}}))"
+        f" FOREACH (i IN range(1, {HUB}) | CREATE (h)-[:S {{w: i}}]->(:B {{i: i}}))"
+    )
+
+
+@cache
+def _hubs():
+    return Graph(
+        "UNWIND range(1, 40) AS hub CREATE (h:H)"
+        " FOREACH (i IN range(1, 50) | CREATE (:A)-[:R]->(h))"
+        " FOREACH (i IN range(1, 400) | CREATE (h)-[:S {w: i}]->())"
     )
 
 
@@ -82,6 +92,10 @@ def _most_rows(node):
         ("MATCH p = (:A)-[:R]->(:H)-[:S]->(:B) RETURN count(p)", HUB**2),
         ("MATCH (a:A)-[:R]->(h) OPTIONAL MATCH (h)-[:S]->(b:B) RETURN count(*)", HUB**2),
         ("MATCH (a:A)-[:R]->(h) WITH h AS g MATCH (g)-[:S]->(:B) RETURN count(*)", HUB**2),
+        (f"{RATED} WITH a, sum(s.w) AS n RETURN max(n)", HUB * (HUB + 1) // 2),
+        (f"{RATED} WITH a, avg(s.w) AS n, min(s.w * b.i) AS m RETURN min(n + m)", 1001.5),
+        (f"{RATED} RETURN max(s.w) + count(s.w)", HUB + HUB**2),
+        ("MATCH (a:B)<-[:S]-()-[s:S]->() WITH a, sum(s.w) AS n RETURN max(n)", 2_000_999),
         ("MATCH (a:A) RETURN sum(COUNT { (a)-[:R]->()-[:S]->(:B) })", HUB**2),
     ],
 )
@@ -102,6 +116,7 @@ def test_a_small_statement_keeps_its_plan():
         "[1, -3, 2, null]",
         "[0.5, -0.25, null]",
         "[1, 2.5]",
+        "[2.0 ^ 100, 1.0]",
         "[9223372036854775807, 9007199254740993, -1]",
         "[9007199254740993, 1]",
         "[1 / 0.0, 1.0]",
@@ -110,13 +125,23 @@ def test_a_small_statement_keeps_its_plan():
         "[null, null]",
     ],
 )
-@pytest.mark.parametrize("key", ["a.i", "b.v", "1"])
-def test_aggregates_of_all_kinds_of_values_are_those_of_listed_matches(values, key, monkeypatch):
+@pytest.mark.parametrize(
+    ("match", "key", "value"),
+    [
+        *[(THROUGH, key, "b.v") for key in ("a.i", "b.v", "1")],
+        *[(RATED, key, "s.v") for key in ("a.i", "1")],
+        ("MATCH (a:B)<-[:S]-()-[s:S]->()", "id(a)", "s.v"),
+    ],
+)
+def test_aggregates_of_all_kinds_of_values_are_those_of_listed_matches(
+    values, match, key, value, monkeypatch
+):
     graph = Graph(
         "CREATE (h:H) FOREACH (i IN [1, 1, 2] | CREATE (:A {i: i})-[:R]->(h)) "
-        f"FOREACH (v IN {values} | CREATE (h)-[:S]->(b:B {{v: v}}), (h)-[:S]->(b))"
+        f"FOREACH (v IN {values} | CREATE (h)-[:S {{v: v}}]->(b:B {{v: v}}), (h)-[:S]->(b))"
     )
-    text = f"{THROUGH} RETURN {key} AS k, sum(b.v), avg(b.v), count(b.v), min(b.v), max(b.v)"
+    functions = ("sum", "avg", "count", "min", "max")[: 5 if "(a:A)" in match else 3]
+    text = f"{match} RETURN {key} AS k, {', '.join(f'{name}({value})' for name in functions)}"
     with always_counting():
         counting = _own(graph)
         assert p.CountMatches in map(type, _plan(counting, text))
@@ -148,6 +173,25 @@ def test_matches_are_listed_where_there_is_no_memory_to_count_them(listed):
     assert graph.value(text) == 2 * HUB and not listed
     graph.limits = QueryLimits(memory_bytes_max=40_000)
     assert graph.value(text) == 2 * HUB and listed
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("MATCH (a:A)-[:R]->(:H)-[s:S]->() WHERE s.w > 0 RETURN count(*)", 40 * 50 * 400),
+        ("MATCH (a:A)-[:R]->(:H)-[s:S]->() RETURN sum(s.w)", 40 * 50 * 200 * 401),
+        ("MATCH (:A)-[:R]->(h:H)-[s:S]->() WITH h, max(s.w) AS w RETURN sum(w)", 40 * 400),
+    ],
+)
+def test_factors_that_do_not_fit_into_memory_are_counted_in_pieces(
+    text, expected, listed, monkeypatch
+):
+    graph, calls = _own(_hubs()), []
+    divide = operator.counted_in_pieces
+    monkeypatch.setattr(operator, "counted_in_pieces", lambda *a: calls.append(a) or divide(*a))
+    graph.limits = QueryLimits(memory_bytes_max=1 << 20)
+    assert graph.value(text) == expected
+    assert calls and not listed
 
 
 def test_counts_by_two_nodes_need_not_fit_into_memory(listed):

@@ -1,0 +1,115 @@
+"""Counts a pattern whose factors do not fit into memory, for a piece of its first nodes at a time.
+
+The matches that begin in one piece need only a part of each factor. Pieces have about equally many
+relationships of the first link, and shrink until one fits. Their counts are held until the last
+one is known, so that the matches can still be listed if a later piece fails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.graph.cypher.operators.base import Execution
+from rayft.graph.cypher.operators.counting.factors import Floats, Weights
+from rayft.graph.cypher.operators.counting.network import pieces
+from rayft.graph.cypher.operators.counting.room import NoRoomError, Room
+from rayft.graph.cypher.operators.expand import DIRECTIONS
+from rayft.graph.cypher.plan import CountedPattern
+from rayft.graph.cypher.runtime.budget import vector_bytes
+from rayft.graph.cypher.runtime.grouping import concat_values
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["Counts", "counted_in_pieces"]
+
+# A piece that does not fit is tried again with this part of its relationships.
+_SHRINKING = 3
+# More pieces are not tried: each of them would reach most of the graph, as the whole does.
+_PIECES_MAX = 256
+_PAGE_NODES = 1 << 16
+
+
+class Counts(NamedTuple):
+    """A count for each row of ``nodes``, which has a column for each axis."""
+
+    nodes: tuple[IntArray, ...]
+    values: Floats
+    measures: dict[str, Vector]
+
+    @property
+    def size_bytes(self) -> int:
+        measured = sum(map(vector_bytes, self.measures.values()))
+        return 8 * (len(self.nodes) + 1) * len(self.values) + measured
+
+
+def counted_in_pieces(
+    count: Callable[[Weights], Iterator[Counts]],
+    pattern: CountedPattern,
+    given: Weights | None,
+    execution: Execution,
+    room: Room,
+) -> Counts | None:
+    """What ``count`` gives for the ``given`` first nodes, or for all; None if there is no match.
+
+    Other nodes than the first may have a row from each piece.
+
+    Raises:
+        NoRoomError: the smallest piece does not fit, or the counts do not.
+    """
+    nodes, sizes = _beginnings(pattern, given, execution, room)
+    total, found = int(sizes.sum()), list[Counts]()
+    size_max = total // _SHRINKING
+    while len(nodes):
+        piece = nodes[: next(pieces(sizes, size_max)).stop]
+        try:
+            with room.scope(of_all=True):
+                more = _fitting(count(Weights(piece, given and given.at(piece))), room)
+        except NoRoomError:
+            size_max //= _SHRINKING
+            if len(piece) == 1 or size_max * _PIECES_MAX < total:
+                raise
+            continue
+        room.hold(sum([counts.size_bytes for counts in more]))
+        found += more
+        nodes, sizes = nodes[len(piece) :], sizes[len(piece) :]
+    if not found:
+        return None
+    return Counts(
+        tuple(map(np.concatenate, zip(*[counts.nodes for counts in found], strict=True))),
+        np.concatenate([counts.values for counts in found]),
+        {name: concat_values([c.measures[name] for c in found]) for name in found[0].measures},
+    )
+
+
+def _fitting(counts: Iterator[Counts], room: Room) -> list[Counts]:
+    found, size_bytes = [], 0
+    for some in counts:
+        found.append(some)
+        size_bytes += some.size_bytes
+        if not room.has(size_bytes):
+            raise NoRoomError
+    return found
+
+
+def _beginnings(
+    pattern: CountedPattern, given: Weights | None, execution: Execution, room: Room
+) -> tuple[IntArray, IntArray]:
+    """The first nodes that may have relationships of the first link, and at most how many each."""
+    root, link = execution.context.root, pattern.links[0]
+    label = next((label for node, label in pattern.labels if node == link.source), None)
+    nodes, sizes = [np.empty(0, dtype=np.int64)], [np.empty(0, dtype=np.int64)]
+    start: int | None = 0
+    while start is not None:
+        if given is None:
+            page, start = root.scan_nodes(label, start, _PAGE_NODES)
+        else:
+            page = given.nodes[start : start + _PAGE_NODES]
+            start = start + _PAGE_NODES if len(page) == _PAGE_NODES else None
+        bounds = root.degree_bounds(page, DIRECTIONS[link.direction], link.types or None)
+        kept = bounds.nonzero()[0]
+        room.hold(16 * len(kept))
+        nodes.append(page.take(kept))
+        sizes.append(bounds.take(kept))
+    return np.concatenate(nodes), np.concatenate(sizes)
