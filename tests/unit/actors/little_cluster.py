@@ -136,7 +136,6 @@ class Server:
             self,
             self.inbox,
             Surroundings(
-                run_reads=lambda task: task(),
                 thread_time=lambda: cluster.processor_seconds,  # a slow machine makes no write long
                 fail=self.fail,
                 clock=lambda: cluster.now,
@@ -145,7 +144,7 @@ class Server:
                 spawn=lambda name, task: task(),
                 neighbours=self.neighbours,
                 process_memory=self.memory,
-                **cluster.further_surroundings(self),
+                **{"run_reads": lambda task: task(), **cluster.further_surroundings(self)},
             ),
             self.inform,
         )
