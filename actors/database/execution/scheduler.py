@@ -1,8 +1,7 @@
 """Which thread runs a statement. There are two lanes.
 
-The *short lane* is one queue, which the thread that has received the requests usually works off
-itself (``server/worker.py``). Its tasks do a bounded amount of work, and their replies leave
-together.
+The *short lane* belongs to the server loop (``server/mailbox.py``). Its tasks do a bounded amount
+of work, and the replies of one step leave together.
 
 The *long lane* is the query threads, in which tasks take turns (``query_threads.py``).
 
@@ -26,10 +25,6 @@ from rayft.graph.errors import GraphError, LimitError
 
 __all__ = ["Overran", "Replies", "Scheduler", "Trial"]
 
-# After so much work the short lane's replies leave, although more tasks wait. The gateway and its
-# clients then work beside the server, instead of waiting for the end of the queue.
-GATHER_SECONDS_MAX = 0.001
-
 Replies = list[tuple[RequestContext, Reply]]
 # Returns the reply, or None if it has passed the request on. It does not raise.
 Step = Callable[[RequestContext], Reply | None]
@@ -39,7 +34,7 @@ class Scheduler:
     """Runs steps of requests, and hands their replies to ``reply_all``. Thread-safe.
 
     Args:
-        run_short: queues a task in the short lane, which calls ``flush`` when its queue is empty.
+        run_short: queues a task in the short lane, whose steps end with ``flush``.
         runtime: has the query threads.
     """
 
@@ -51,20 +46,8 @@ class Scheduler:
     ) -> None:
         self._run_short = run_short
         self._run_long = runtime.run_reads
-        self._load = runtime.query_load
         self._reply_all = reply_all
         self._replies: Replies = []  # of the short lane
-        self._gathered_seconds = 0.0  # of the work that they have taken
-
-    @property
-    def waiting(self) -> int:
-        """How many statements wait for a query thread, or for their next turn."""
-        return self._load().waiting
-
-    @property
-    def long_running(self) -> int:
-        """How many statements have run for longer than their first turn in a query thread."""
-        return self._load().long_running
 
     def short(self, step: Step, context: RequestContext) -> None:
         self._run_short(partial(self._short, step, context))
@@ -73,17 +56,14 @@ class Scheduler:
         self._run_long(partial(self._long, step, context))
 
     def flush(self) -> float:
-        """Send the replies of the short lane. Returns 0, to serve as a worker's ``after_batch``."""
-        replies, self._replies, self._gathered_seconds = self._replies, [], 0.0
+        """Send the replies of the short lane. Returns 0, as the ``Finish`` of its steps."""
+        replies, self._replies = self._replies, []
         self._reply_all(replies)
         return 0.0
 
     def _short(self, step: Step, context: RequestContext) -> None:
         if (reply := step(context)) is not None:
             self._replies.append((context, reply))
-            self._gathered_seconds += context.run_seconds
-            if self._gathered_seconds > GATHER_SECONDS_MAX:
-                self.flush()
 
     def _long(self, step: Step, context: RequestContext) -> None:
         reply = step(context)

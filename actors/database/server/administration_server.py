@@ -374,7 +374,7 @@ class Administrator:
             pending.index, pending.term = index, term
 
     def refused(self, token: int, reason: RefusalReason) -> None:
-        """Handle the core's refusal of a membership change or a leadership transfer."""
+        """Handle the core's refusal of a membership change, a leadership transfer or a read."""
         if token in self._notes:
             self._notes.discard(token)
             self._note_at = self._now + NOTE_RETRY_SECONDS
@@ -392,18 +392,10 @@ class Administrator:
         else:
             self._refuse(pending, reason)
 
-    def reads_ready(self, tokens: list[int]) -> None:
-        """Answer the statements that waited for a majority to confirm the leadership."""
-        for token in tokens:
-            pending = self._pending.pop(token, None)
-            if pending is not None:
-                self._done(pending)
-
-    def reads_failed(self, tokens: list[int]) -> None:
-        for token in tokens:
-            pending = self._pending.pop(token, None)
-            if pending is not None:
-                self._not_leader(pending.gateway, pending.request)
+    def read_ready(self, token: int) -> None:
+        """Answer a statement that waited for a majority to confirm the leadership."""
+        if (pending := self._pending.pop(token, None)) is not None:
+            self._done(pending)
 
     # ----------------------------------------------------------------- time
 

@@ -122,7 +122,7 @@ class Surroundings(Runtime):
     tell_readers: Callable[[int, tuple[int, ...]], None] = lambda term, readers: None
     tell_unheard: Callable[[int, tuple[int, ...]], None] = lambda term, members: None
     removed: Callable[[], None] = lambda: None
-    dismiss: Callable[[int], None] | None = None
+    dismiss: Callable[[int], None] = lambda peer: None
     pause: Callable[[float], None] = lambda _: None  # of the thread that writes snapshots
     write_pulse: WritePulse | None = None  # None: no timer runs the loop, so it is never late
     new_engine: NewEngine = Engine
@@ -578,7 +578,7 @@ class Assembly(Keeper):
                 self._switch(own.witness)
             self._announce()
         self.machine.reading.shed()  # heartbeats come far more often than sweeps
-        deadline_ms = self.server.deadline_ms
+        deadline_ms = self.core.deadline_ms
         self.mailbox.tick_at = (stalls.end_turn(deadline_ms) if stalls else deadline_ms) / 1000
 
     def _become(self, witness: bool) -> None:

@@ -1,11 +1,9 @@
-"""The server loop: one inbox in, a Raft core in the middle, effects out.
+"""The Raft core's part of the server loop: events in, effects out.
 
-Everything that happens to a server is an event in one inbox: messages of peers, ticks, proposals,
-reads, completions of the disk and of the state machine. ``advance`` takes a batch of events, steps
-the core, and hands what comes out to three ports: ``Log`` (the disk), ``Machine`` (the state
-machine) and ``Network``. It is synchronous and touches no thread, clock or socket, so a simulator
-can drive the very same code; in production the ports are threads and actor calls
-(``server_actor.py``).
+``advance`` takes the events of the mailbox: messages of peers, ticks, proposals, reads, completions
+of the disk and of the state machine. It steps the core, and hands what comes out to three ports:
+``Log`` (the disk), ``Machine`` (the state machine) and ``Network``. It touches no thread, clock or
+socket, so a simulator can drive the very same code.
 
 The contract of a Ready (``raft/ready.py``) is kept here and nowhere else: persisted things first go
 to the log, and what must wait for them is kept in ``_held`` until the log says that they are
@@ -172,7 +170,7 @@ class RaftServer:
     ``advance`` is called by one thread.
 
     Args:
-        administrator: executes statements about the cluster; without one there are none.
+        administrator: executes statements about the cluster.
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
         on_parts: takes the notes about parts of reads.
@@ -186,8 +184,8 @@ class RaftServer:
         network: Network,
         sender: envelope.Sender,
         *,
-        administrator: Administrator | None = None,
-        dismiss: Callable[[int], None] | None = None,
+        administrator: Administrator,
+        dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
         on_parts: Callable[[PartNote], None] = lambda note: None,
     ) -> None:
@@ -215,11 +213,6 @@ class RaftServer:
         self._committed = core.membership
         self._note_committed()
 
-    @property
-    def deadline_ms(self) -> int:
-        """The time at which the Raft core wants its next ``Tick``."""
-        return self.core.deadline_ms
-
     def advance(self, events: Sequence[Event], now_ms: int) -> bool:
         """Process a batch of events, and hand all resulting effects to the ports.
 
@@ -233,7 +226,7 @@ class RaftServer:
         for event in events:
             self._take(event)
         self._drain()
-        if administrator is not None and (self._news or administrator.follows_log):
+        if self._news or administrator.follows_log:
             self._news = True
             administrator.turn(now_ms / 1000)
             self._drain()
@@ -286,25 +279,21 @@ class RaftServer:
                 event.server_id, event.incarnation, place.directory, peers, event.format
             )
             self.core.step(PeerReset(event.server_id))
-            self._administer(event)
+            self._administrator.take(event, self._now_ms / 1000)
         elif isinstance(event, AdminRequest | PeerRefused | GatewayMet | GatewayGone):
-            self._administer(event)
+            self._administrator.take(event, self._now_ms / 1000)
         else:
             self.core.step(event)
             if isinstance(event, PeerDown):
-                self._administer(event)
+                self._administrator.take(event, self._now_ms / 1000)
 
-    def _administer(self, event: AdministratorEvent) -> None:
-        if self._administrator is not None:
-            self._administrator.take(event, self._now_ms / 1000)
-
-    def _dismiss_if_removed(self, dismiss: Callable[[int], None], sender: int) -> None:
+    def _dismiss_if_removed(self, sender: int) -> None:
         """Tell a message's sender that it was removed, if it was and has not noticed."""
         if self.core.membership.get(sender) is not None or not self.was_removed(sender):
             return
         if self._now_ms - self._dismissed_ms.get(sender, -DISMISSAL_MS) >= DISMISSAL_MS:
             self._dismissed_ms[sender] = self._now_ms
-            dismiss(sender)
+            self._dismiss(sender)
 
     def _from_peer(self, data: bytes) -> None:
         sender = self._sender.sender_of(data)
@@ -318,8 +307,8 @@ class RaftServer:
                 self.core.dropped += 1
                 continue
             self.core.step(message)
-        if sender not in self._committed.voters and self._dismiss is not None:
-            self._dismiss_if_removed(self._dismiss, sender)
+        if sender not in self._committed.voters:
+            self._dismiss_if_removed(sender)
 
     def _on_peer_note(self, sender: int, data: bytes) -> None:
         try:
@@ -333,10 +322,10 @@ class RaftServer:
             self._become(note.witness)
         elif isinstance(note, PartNote):
             self._on_parts(note)
-        elif not isinstance(note, Connected):
-            self._machine.on_peer_note(sender, note)
-        elif self._administrator is not None:
+        elif isinstance(note, Connected):
             self._administrator.connected(sender, note)
+        else:
+            self._machine.on_peer_note(sender, note)
 
     def _asked(self, peer: int, note: FreshnessAsked) -> None:
         """Start a ReadIndex for a follower's question. Only a leader will answer it."""
@@ -380,8 +369,7 @@ class RaftServer:
         if ready.membership is not None:
             self._news = True
             self._sender.set_members(directories_of(ready.membership))
-            if self._administrator is not None:
-                self._administrator.membership_changed(ready.membership)
+            self._administrator.membership_changed(ready.membership)
         if ready.sequence:
             self._persist(ready)
         if ready.committed:  # before others are told, because clients wait for it
@@ -394,10 +382,10 @@ class RaftServer:
         for refused in ready.refused:
             if refused.token < FIRST_TOKEN:
                 self._machine.proposal_refused(refused.token, refused.reason)
-            elif self._administrator is not None:
+            else:
                 self._administrator.refused(refused.token, refused.reason)
         for proposed in ready.proposed:
-            if proposed.token >= FIRST_TOKEN and self._administrator is not None:
+            if proposed.token >= FIRST_TOKEN:
                 self._administrator.proposed(proposed.token, proposed.first_index, proposed.term)
         for wanted in ready.snapshot_requests:
             self._log.read_chunk(wanted)
@@ -408,22 +396,17 @@ class RaftServer:
             if read.token < 0:
                 peer, question = self._questions.pop(read.token)
                 self._send_note(peer, FreshnessTold(question, read.index))
+            elif read.token < FIRST_TOKEN:
+                self._machine.reads_ready([read])
+            else:
+                self._administrator.read_ready(read.token)
         for token in ready.reads_failed:
-            self._questions.pop(token, None)
-        reads = [read for read in ready.reads if 0 <= read.token < FIRST_TOKEN]
-        if reads:
-            self._machine.reads_ready(reads)
-        failed = [token for token in ready.reads_failed if 0 <= token < FIRST_TOKEN]
-        if failed:
-            self._machine.reads_failed(failed)
-        if self._administrator is None:
-            return
-        own = [read.token for read in ready.reads if read.token >= FIRST_TOKEN]
-        if own:
-            self._administrator.reads_ready(own)
-        own = [token for token in ready.reads_failed if token >= FIRST_TOKEN]
-        if own:
-            self._administrator.reads_failed(own)
+            if token < 0:
+                self._questions.pop(token, None)
+            elif token < FIRST_TOKEN:
+                self._machine.reads_failed([token])
+            else:
+                self._administrator.refused(token, RefusalReason.NOT_LEADER)
 
     def _persist(self, ready: Ready) -> None:
         self._held.append((ready.sequence, ready.messages_after_persist))

@@ -111,7 +111,8 @@ def storage_info(
     server without a graph has no counts to show. The counts are those of the request's database;
     ``system`` tells about all.
     """
-    replica, pool, scheduler = machine.replica, machine.executor.memory, machine.executor.scheduler
+    replica, pool = machine.replica, machine.executor.memory
+    load = machine.executor.runtime.query_load()
     items: list[tuple[str, Any]] = []
     if not isinstance(replica, LogOnlyReplica):
         database = replica.databases.named(request.database)
@@ -139,8 +140,8 @@ def storage_info(
         ("data_memory", pool.measured.data_bytes),
         ("query_memory", pool.lent_bytes()),
         ("transactions_stopped_for_memory", pool.stopped),
-        ("long_queries", scheduler.long_running),
-        ("waiting_queries", scheduler.waiting),
+        ("long_queries", load.long_running),
+        ("waiting_queries", load.waiting),
         ("waiting_writes", machine.writer.waiting_count),
         ("trigger_backlog", sum(one.recent_root().triggers.backlog_count for one in backlogged)),
         ("trigger_failures", machine.writer.firer.failures),

@@ -23,8 +23,9 @@ from rayft.actors.raft.messages import Applied, Tick, Unreachable
 
 __all__ = ["Finish", "Lane", "Mailbox", "RunStep"]
 
-# A step takes no further task after so long, so that the other lanes have their turn.
-STEP_SECONDS_MAX = 0.003
+# A step takes no further task after so long. The other lanes then have their turn, and the replies
+# of small statements leave, so that the gateway and its clients work beside the server.
+STEP_SECONDS_MAX = 0.001
 STEP_TASKS_MAX = 256
 PUT_OFF_SECONDS = 0.5
 _NOW = -inf
@@ -38,10 +39,11 @@ RunStep = Callable[["Lane", Finish], bool]
 class Lane:
     """The tasks of one part of a server, which run in their order, in one thread at a time."""
 
-    __slots__ = ("_mailbox", "_tasks", "due", "is_taken", "name")
+    __slots__ = ("_mailbox", "_seconds_max", "_tasks", "due", "is_taken", "name")
 
-    def __init__(self, name: str, mailbox: Mailbox) -> None:
+    def __init__(self, name: str, mailbox: Mailbox, seconds_max: float = STEP_SECONDS_MAX) -> None:
         self.name = name
+        self._seconds_max = seconds_max
         self.due = inf  # when the next step is wanted
         self.is_taken = False  # for a step that has not ended
         self._mailbox = mailbox
@@ -71,7 +73,7 @@ class Lane:
         """Run a step: at most ``count`` tasks, and ``finish``. After an error no step follows."""
         mailbox, tasks = self._mailbox, self._tasks
         clock = mailbox.clock
-        end = clock() + STEP_SECONDS_MAX
+        end = clock() + self._seconds_max
         while tasks and count and clock() < end:
             tasks.popleft()()
             count -= 1
@@ -98,7 +100,7 @@ class Mailbox:
         self.lock = threading.Lock()
         self.requests = Lane("requests", self)
         self.machine = Lane("machine", self)
-        self.log = Lane("log", self)
+        self.log = Lane("log", self, inf)  # all appends that wait share one sync
         self.statements = Lane("statements", self)
         self.lanes = self.requests, self.machine, self.log, self.statements
         self.events: list[Any] = []

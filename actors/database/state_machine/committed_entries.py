@@ -1,6 +1,6 @@
 """Reading the committed log from some index on: for archives, and for whoever follows changes.
 
-Put ``EntriesAsked`` into the server loop's inbox. It is answered with the committed entries behind
+Put ``EntriesAsked`` into the server's mailbox. It is answered with the committed entries behind
 an index, as they lie in this server's memory: nothing is read from the disk or copied. Every server
 can answer, and all have the same entries at the same indexes. So a reader that goes on at another
 server misses nothing and gets nothing twice. Entries that a snapshot has made superfluous are gone

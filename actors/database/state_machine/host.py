@@ -23,7 +23,7 @@ class Host(Protocol):
     replication_timeout_s: float
 
     def post(self, event: Any) -> None:
-        """Put an event into the server loop's inbox."""
+        """Put an event into the server's mailbox."""
 
     def post_applied(self, index: int) -> None:
         """Tell the server loop up to which index the log is applied."""

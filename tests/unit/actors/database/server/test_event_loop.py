@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from rayft.actors.database.rpc.envelope import Sender
+from rayft.actors.database.server.administration_server import Administrator
 from rayft.actors.database.server.event_loop import Event, FromPeer, RaftServer
 from rayft.actors.database.state_machine.events import Proposal, ReadRequest
 from rayft.actors.raft import codec
@@ -117,7 +118,10 @@ class Node:
         )
         core = RaftCore(config, Restored(), Random(server_id), now_ms=0)
         self.sender = Sender(server_id, 1, CLUSTER)
-        self.server = RaftServer(core, self.log, self.machine, self, self.sender)
+        administrator = Administrator(core, print)
+        self.server = RaftServer(
+            core, self.log, self.machine, self, self.sender, administrator=administrator
+        )
         self.now_ms = 0
 
     @property
@@ -131,7 +135,7 @@ class Node:
         self.server.advance(events, self.now_ms)
 
     def tick(self) -> None:
-        self.now_ms = max(self.now_ms, self.server.deadline_ms)
+        self.now_ms = max(self.now_ms, self.core.deadline_ms)
         self.advance(Tick(self.now_ms))
 
     def sync(self) -> bool:
@@ -182,7 +186,7 @@ class Cluster:
 
     def elect(self, server_id: int) -> Node:
         node = self.nodes[server_id]
-        now_ms = max(n.server.deadline_ms for n in self.nodes.values()) + 1_000
+        now_ms = max(n.core.deadline_ms for n in self.nodes.values()) + 1_000
         for other in self.nodes.values():
             other.now_ms = now_ms
         node.advance(Tick(now_ms))
