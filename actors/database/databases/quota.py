@@ -27,6 +27,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Dequeue, Enqueue
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.apply import names_are_known
 from rayft.graph.storage.writes.growth import catalog_bytes, growth_bytes
 
 __all__ = ["Quota", "check_names"]
@@ -61,6 +62,8 @@ class Quota:
         unchecked = self._unchecked_bytes
         for write_set in write_sets:
             if write_set.projections or write_set.has_schema or write_set.rows > _SMALL_ROWS_MAX:
+                return False
+            if not names_are_known(root, write_set.steps):
                 return False
             unchecked += growth_bytes(root, write_set)
         if unchecked > _TOLERANCE * room or self._known_bytes + 2 * unchecked > room:

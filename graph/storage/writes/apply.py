@@ -55,7 +55,7 @@ from rayft.graph.storage.writes.many_keys import ManyKeys, set_many_keys, with_m
 from rayft.graph.storage.writes.regrouped import CHANGES_MIN, regrouped
 from rayft.graph.storage.writes.scattered import with_single_changes
 from rayft.graph.storage.writes.schema_changes import apply_schema
-from rayft.graph.storage.writes.validate import check_references, dangling, validate
+from rayft.graph.storage.writes.validate import check_outcome, check_references, dangling
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
 __all__ = ["apply", "names_are_known"]
@@ -96,10 +96,9 @@ def _valid_steps(root: IndexReads, write_set: WriteSet, partial: bool) -> list[A
     write_set = with_joined_creations(write_set, root.schema)
     if write_set.entity_changes is None:
         write_set = with_single_changes(write_set)
-    if write_set.is_checked:  # missing entities show that this root has diverged
-        check_references(root, write_set.steps)
-    else:
-        validate(root, write_set, partial)
+    check_references(root, write_set.steps)  # on a follower, missing entities show a divergence
+    if not write_set.is_checked:
+        check_outcome(root, write_set, partial)
     return write_set.steps
 
 

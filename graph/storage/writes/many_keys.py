@@ -61,7 +61,8 @@ class ManyKeys:
 
 def with_many_keys(root: RootState, steps: list[Any]) -> list[Any]:
     """Steps with the same effect as valid ones, among which some may be ``ManyKeys``."""
-    if len(steps) < _KEYS_MIN or not _DELETIONS.isdisjoint(map(type, steps)):
+    has_few = len(steps) < _KEYS_MIN or len(root.key_names.names) < _KEYS_MIN
+    if has_few or not _DELETIONS.isdisjoint(map(type, steps)):
         return steps
     return list(_joined(root, steps))
 

@@ -126,7 +126,7 @@ def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:
     for step in steps:
         entity = RELATIONSHIP if isinstance(step, _OF_RELATIONSHIPS) else NODE
         guarded_names, keys = guarded[:2] if entity == NODE else guarded[2:]
-        ids = step.id if type(step) in ENTITY_CHANGES else getattr(step, "ids", None)
+        ids: Any = step.id if type(step) in ENTITY_CHANGES else getattr(step, "ids", None)
         if hasattr(step, "properties"):
             for name in _names_of_new(step):
                 if name[1] in guarded_names:

@@ -6,6 +6,8 @@ delete a node before its relationships. Each operation must besides find what it
 entity that is alive in the root or created earlier in the write set. A transaction that ran on an
 older root may fail here, because the entity is gone (``ConflictError``: retry) or a key is taken
 (``ConstraintError``).
+
+Every server checks the references when it applies a write set. Only the leader checks the outcome.
 """
 
 from __future__ import annotations
@@ -43,7 +45,7 @@ from rayft.graph.storage.write_set import (
 from rayft.graph.storage.writes.constraints import Claims, check_constraints
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["check_connected", "check_references", "dangling", "validate"]
+__all__ = ["check_connected", "check_outcome", "check_references", "dangling"]
 
 _NODE_DELETIONS = frozenset([DeleteNodes, NodeDeleted])
 _DELETIONS = _NODE_DELETIONS | {DeleteRelationships, RelationshipDeleted}
@@ -51,17 +53,15 @@ _DELETIONS = _NODE_DELETIONS | {DeleteRelationships, RelationshipDeleted}
 _IDS_AT_ONCE_MAX = 1 << 18
 
 
-def validate(root: IndexReads, write_set: WriteSet, partial: bool) -> Claims:
-    """Raise ``ConflictError``, ``ConstraintError`` or ``GraphError`` if a write set is invalid.
+def check_outcome(root: IndexReads, write_set: WriteSet, partial: bool) -> Claims:
+    """Raise ``ConstraintError`` if a write set breaks a constraint, or leaves a relationship loose.
 
     ``partial`` is as for ``Root.apply``. Returns the unique keys that the write set takes.
     """
     steps = write_set.steps
-    check_references(root, steps)
-    if not (partial or _NODE_DELETIONS.isdisjoint(map(type, steps))):
-        connected = _connected(root, write_set)
-        if connected:
-            raise _still_connected(min(connected))
+    deletes = not (partial or _NODE_DELETIONS.isdisjoint(map(type, steps)))
+    if deletes and (connected := _connected(root, write_set)):
+        raise _still_connected(min(connected))
     return check_constraints(root, steps, partial) if root.schema.constraints else ()
 
 

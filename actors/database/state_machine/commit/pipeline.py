@@ -9,8 +9,8 @@ a ``Write``. The pipeline keeps these invariants:
 3. The keys of an entered write are in the conflict log before anybody else can lock them, and every
    long write has either noted it or begins again.
 
-Small write sets are only validated. They wait as the bytes of the log, and are applied together by
-the code that followers use. Any other write comes with a fork that has it, or gets one here.
+The small write sets of transactions wait as the bytes of the log, and are applied together by the
+code that followers use. Any other write comes with a fork that has it, or gets one here.
 """
 
 from __future__ import annotations
@@ -38,10 +38,9 @@ from rayft.graph.storage.triggers import Alter, Define
 from rayft.graph.storage.ttl import writes_schedule
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
-from rayft.graph.storage.writes.apply import names_are_known
 from rayft.graph.storage.writes.constraints import Claims
 from rayft.graph.storage.writes.packed_changes import is_packed, pack
-from rayft.graph.storage.writes.validate import validate
+from rayft.graph.storage.writes.validate import check_outcome
 
 __all__ = ["BatchLost", "Held", "Locked", "Pipeline", "check_size"]
 
@@ -76,7 +75,7 @@ class Pipeline:
         self.database = database
         self.entered = entry.written.setdefault(database, [])  # the write sets for the log
         # The head, or a fork with the entered writes that are not ``_unapplied``. Those change no
-        # schema, trigger, name or setting, so this root answers for the newest graph on all that.
+        # schema, trigger or setting, so this root answers for the newest graph on all that.
         self.base = database.head
         self._unapplied: list[RequestContext] = []  # the authors of the last ``entered``
         self._claimed: set[bytes] = set()  # the unique keys that the unapplied writes take
@@ -136,7 +135,7 @@ class Pipeline:
         measures = database.record.memory_bytes_max > 0 and not self._surely_fits(write)
         root = self._prepare(write, needs_root=measures)
         if root is None:
-            claims = self._validate(write)
+            claims = self._check_constraints(write)
         elif database.record.memory_bytes_max:
             self._check_quota(write, root, measures=measures)
         if long_writes.writes and not write.waits_for_long_writes:
@@ -183,6 +182,7 @@ class Pipeline:
         author = write.author if self.base.changes.mode != OFF else None
         # The capture of each part needs the state before it.
         given = None if author and len(write.parts) > 1 else write.applied
+        may_wait = not needs_root and write.author is not None and write.author.transaction
         fork, size = None, 0
         for part in write.parts:
             write_set = part.write_set
@@ -197,21 +197,13 @@ class Pipeline:
             check_size(size := size + len(part.encoded))
             self._room.admit(self.database, write_set, len(part.encoded))
             if given is None:
-                if not needs_root and self._can_wait(write):
+                if may_wait and is_packed(part.encoded) and not write_set.triggers:
                     return None
                 fork = fork or self.newest().fork()
                 restricted(fork, write.restrictions, writes=True).apply(write_set)
             root: Root = given or fork  # type: ignore[assignment]  # one of them is set
             root.changes = root.changes.applied(write_set, part.encoded)
         return root
-
-    def _can_wait(self, write: Write) -> bool:
-        """Whether a write is a transaction's, and changes only single entities by known names."""
-        if write.author is None or write.author.transaction is None:
-            return False
-        write_set = write.parts[0].write_set
-        is_plain = is_packed(write.parts[0].encoded) and not write_set.triggers
-        return is_plain and names_are_known(self.base, write_set.steps)
 
     def _check_format(self, write_set: WriteSet) -> None:
         in_force = self._format
@@ -226,8 +218,8 @@ class Pipeline:
             elif type(change) is Define and body_of(change.definition).uses_metadata:
                 formats.require(formats.KEPT_TRIGGER_RUNS, in_force, "A trigger with metadata")
 
-    def _validate(self, write: Write) -> Claims:
-        """Check a small write's entities and constraints, and return the unique keys that it takes.
+    def _check_constraints(self, write: Write) -> Claims:
+        """Check a small write's constraints, and return the unique keys that it takes.
 
         A write without a conflict touches no entity of the unapplied ones. So only a unique key can
         make it invalid after them, if it is valid without them.
@@ -235,13 +227,13 @@ class Pipeline:
         write_set = write.parts[0].write_set
         if self._unapplied and write.snapshot is not None:
             try:
-                claims = validate(self.base, write_set, False)
+                claims = check_outcome(self.base, write_set, False)
             except GraphError:  # they may have freed a key
                 pass
             else:
                 if all(map(self._claimed.isdisjoint, claims)):
                     return claims
-        return validate(self.newest(), write_set, False)
+        return check_outcome(self.newest(), write_set, False)
 
     def _check_quota(self, write: Write, root: Root, *, measures: bool) -> None:
         write_sets = [part.write_set for part in write.parts]

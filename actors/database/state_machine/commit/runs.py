@@ -83,7 +83,7 @@ class Runner:
                 limits=replace(shared, authorize=authorize),
                 **executor.runtime.surroundings(),
             )
-        return outcome and _write_of(contexts[0], start, outcome)
+        return None if outcome is None else _write_of(contexts[0], start, outcome)
 
     def fire(self, write: Write, start: Root, supervision: Supervision) -> None:
         """Add to the write of a transaction what the triggers of ``start`` do."""
