@@ -40,7 +40,7 @@ from rayft.graph.branches.merge import merge
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.engine import Engine, Prepared, Result, Transaction
-from rayft.graph.errors import ConflictError, ConstraintError, GraphError, LimitError
+from rayft.graph.errors import ConflictError, GraphError, LimitError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.entity_changes import ENTITY_CHANGES, NewNode, NewRelationship
@@ -446,7 +446,7 @@ class Recording:
         # Python finds 1 and 1.0 equal. And a merge overlooks a write that has changed nothing.
         if before and (
             encode(WriteSet(before)) != encode(WriteSet(again))
-            or _ids_of(before).contains_each(changes.relationships).any()
+            or _ids_of(before).meets(KeySet(changes.nodes, changes.relationships))
         ):
             return None
         # The transaction's present graph may have the writes of a statement that is not answered.
@@ -454,13 +454,13 @@ class Recording:
         own = saved.fork()
         try:
             own.apply(WriteSet(whole.steps[start : self._statements[-1].ends[0]]), partial=True)
-            planned = merge(old, own, new)
-            merged = None if planned.conflict_count or own.dangling else planned.applied_to(own)
-        except (ConflictError, ConstraintError, LimitError):
+            if own.dangling or (planned := merge(old, own, new)).conflict_count:
+                return None
+            merged = planned.applied_to(own)
+        except GraphError:  # the statement that is to blame meets it again
             return None
-        if merged is not None:
-            merged.changes, merged.projections = new.changes, new.projections
-            merged.triggers = new.triggers
+        merged.changes, merged.projections = new.changes, new.projections
+        merged.triggers = new.triggers
         return merged
 
     def _replay(
