@@ -2,9 +2,9 @@
 
 Every request of a gateway passes the ``Guard`` of the server that it reaches, at up to three
 points: ``check`` before anything else is done with it, ``check_access`` once its database is known,
-and ``authorize`` once its query is parsed. A request that is not in the table is refused. The
-engine asks ``authorize`` again at each call of a procedure, so a statement inside a string has no
-more rights than its user. Privileges on labels, types and keys go to the engine as
+and ``authorize`` when its statement is bound (``binding.py``). A request that is not in the table
+is refused. The engine asks ``authorize`` again at each call of a procedure, so a statement inside a
+string has no more rights than its user. Privileges on labels, types and keys go to the engine as
 ``restrictions``.
 
 The guard knows the users and roles as of the last log entry that was applied here, so a change

@@ -1,6 +1,6 @@
 """SHOW TRANSACTIONS and TERMINATE TRANSACTIONS, as far as one server answers them.
 
-Terminating sets a flag, which a running statement checks with every chunk. Only the thread that
+Terminating aborts a transaction, which its statement checks with every chunk. Only the thread that
 executes writes knows whether that came in time. That thread gives the answer (``outcome``), so
 "terminated" is never said of a transaction that will be committed.
 """
