@@ -104,8 +104,8 @@ def measure(load: Callable[[Job], Ask], job: Job) -> dict[str, Timing]:
         after_write = 0.0
         if load is load_rayft:
             ask(SMALL_WRITE)
-            ask(UNDO)
             after_write = timed(partial(ask, text))[0]
+            ask(UNDO)
         timings[name] = Timing(min(run[0] for run in runs), peak_mib(), runs[0][1], after_write)
     return timings
 

@@ -3,28 +3,42 @@
 A statement that counts the matches of a pattern multiplies such matrices. A matrix has rows and
 columns only for the nodes that have such a relationship, so it costs what its types hold.
 
-It is made from the relationship table in one pass and one sort. A write of one of its types drops
-it for the root that writes, and costs nothing else.
+It is made from the relationship table in one pass and one sort. A root that writes a few
+relationships of its types lists them, and its next reader patches a copy. More writes drop it.
 """
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Sequence
 from typing import NamedTuple
 from weakref import WeakValueDictionary
 
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.storage.adjacency.matrix_patches import patched
 from rayft.graph.storage.adjacency.runs import Array, Selection, narrowed
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.cells.relationships import DEAD, RelationshipTable
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["BUILDING_BYTES", "AdjacencyMatrix", "MatrixCopy", "matrix_between", "matrix_of"]
+__all__ = [
+    "BUILDING_BYTES",
+    "CHANGES_MAX",
+    "AdjacencyMatrix",
+    "MatrixCopy",
+    "matrix_between",
+    "matrix_of",
+]
 
 # While a matrix is made, so much is held for each of its relationships.
 BUILDING_BYTES = 48
+# Each write copies the list of the changes since a matrix was made, so no more are listed.
+CHANGES_MAX = 512
+# The source and the target of a relationship, and 1 if it was created or -1 if it was deleted.
+Change = tuple[int, int, int]
 # Matrices without parallel relationships share their counts, which would be most of their memory.
 _ONES: WeakValueDictionary[int, npt.NDArray[np.float64]] = WeakValueDictionary()
 
@@ -53,14 +67,44 @@ class AdjacencyMatrix(NamedTuple):
 class MatrixCopy:
     """Holds a matrix until the cache drops it, and counts the reads that it would have served."""
 
-    __slots__ = ("__weakref__", "debt", "matrix")
+    __slots__ = ("__weakref__", "_older", "debt", "matrix")
 
-    def __init__(self) -> None:
+    def __init__(self, older: tuple[MatrixCopy, tuple[Change, ...]] | None = None) -> None:
+        """``older`` has the copy of an earlier state, and the changes since."""
         self.matrix: AdjacencyMatrix | None = None
         self.debt = 0
+        self._older = older
+
+    def after(self, changes: Sequence[Change]) -> MatrixCopy | None:
+        """The copy for a root that has made some more changes; None if patching would not pay."""
+        older, earlier = self._older or (self, ())
+        if older.matrix is None or len(earlier) + len(changes) > CHANGES_MAX:
+            return None
+        return MatrixCopy((older, (*earlier, *changes)))
+
+    @property
+    def can_be_patched(self) -> bool:
+        return (older := self._older) is not None and older[0].matrix is not None
+
+    def patched(self, direction: str) -> AdjacencyMatrix | None:
+        """The older matrix with the changes since; None if there is none."""
+        older, changes = self._older or (self, ())
+        if (matrix := older.matrix) is None:
+            return None
+        sums = Counter[tuple[int, int]]()
+        for source, target, sign in changes:
+            ways = {"out": (source, target), "in": (target, source)}
+            for pair in {*ways.values()} if direction == "both" else (ways[direction],):
+                sums[pair] += sign
+        if not (net := {pair: number for pair, number in sums.items() if number}):
+            return matrix
+        counts = None if matrix.is_simple else matrix.counts
+        sources, targets, starts, columns, counts = patched(*matrix[:4], counts, net)
+        ones = _ones(len(columns)) if counts is None else counts
+        return AdjacencyMatrix(sources, targets, starts, columns, ones, counts is None, {})
 
     def keep(self, matrix: AdjacencyMatrix) -> None:
-        self.matrix, self.debt = matrix, 0
+        self.matrix, self.debt, self._older = matrix, 0, None
         COPIES.add(self, matrix.size_bytes)
 
     def drop(self) -> None:

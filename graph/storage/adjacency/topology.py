@@ -8,18 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Callable, MutableMapping
 from functools import partial
+from typing import Any
 
 import numpy as np
 
 from rayft.graph.storage.adjacency.lists import LISTED_MAX, Adjacency, Incident, merged_rows
 from rayft.graph.storage.adjacency.matrices import (
     BUILDING_BYTES,
+    CHANGES_MAX,
     AdjacencyMatrix,
     MatrixCopy,
     matrix_of,
 )
 from rayft.graph.storage.adjacency.runs import NO_EDGES, Edges, Selection, taken
 from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.forked_dict import forked
 from rayft.graph.storage.cells.chunked import Epoch
 from rayft.graph.storage.cells.relationships import RelationshipTable
@@ -29,9 +32,9 @@ __all__ = ["Topology"]
 
 # Each write looks at all matrices of its topology.
 _MATRICES_MAX = 32
-# In the time that an expansion finds one relationship, a matrix takes in so many, and so many
-# cells of the relationship table are passed over.
-_ENTERED, _PASSED = 8, 256
+# In the time that an expansion finds one relationship, a new matrix takes in so many, so many
+# cells of the relationship table are passed over, and a patch copies so many.
+_ENTERED, _PASSED, _PATCHED = 8, 256, 32
 
 
 class Topology:
@@ -94,17 +97,30 @@ class Topology:
 
     def _tally(self, number: int, count: int, loops: int) -> None:
         self.counts[number] = self.counts.get(number, 0) + count
-        if self._matrices:
-            self._drop_matrices(number)
         if loops:
             self.loops[number] = self.loops.get(number, 0) + loops
             self.loop_count += loops
 
-    def _drop_matrices(self, number: int) -> None:
-        matrices = self._matrices
-        for key in matrices:
-            if key[1] is None or number in key[1]:
-                self._matrices = {k: copy for k, copy in self._matrices.items() if k != key}
+    def _outdate(self, numbers: Any, sources: Any, targets: Any, sign: int) -> None:
+        """Tell the matrices of created or deleted relationships, given as numbers or as arrays."""
+        changes: list[Any] | None = None
+        if not isinstance(sources, np.ndarray):
+            written, changes = {numbers}, [(numbers, sources, targets)]
+        else:
+            types = np.broadcast_to(numbers, len(sources))
+            written = {*distinct(np.atleast_1d(numbers)).tolist()}
+            if len(sources) <= CHANGES_MAX:
+                changes = np.column_stack((types, sources, targets)).tolist()
+        matrices = {}
+        for key, copy in self._matrices.items():
+            own = written if key[1] is None else written.intersection(key[1])
+            if not own:
+                matrices[key] = copy
+            elif changes and (
+                later := copy.after([(a, b, sign) for n, a, b in changes if n in own])
+            ):
+                matrices[key] = later
+        self._matrices = matrices
 
     def _tally_all(
         self, numbers: IntArray, sources: IntArray, targets: IntArray, sign: int
@@ -119,6 +135,8 @@ class Topology:
         self, table: RelationshipTable, number: int, relationship: int, source: int, target: int
     ) -> None:
         self._tally(number, 1, source == target)
+        if self._matrices:
+            self._outdate(number, source, target, 1)
         self.outgoing.add_one(table, number, source, relationship, target)
         self.incoming.add_one(table, number, target, relationship, source)
 
@@ -135,11 +153,15 @@ class Topology:
             self._tally(numbers, len(ids), int(np.count_nonzero(sources == targets)))
         else:
             self._tally_all(numbers, sources, targets, 1)
+        if self._matrices:
+            self._outdate(numbers, sources, targets, 1)
         self.outgoing.add(table, numbers, (sources, ids, targets))
         self.incoming.add(table, numbers, (targets, ids, sources))
 
     def remove_one(self, table: RelationshipTable, number: int, source: int, target: int) -> None:
         self._tally(number, -1, -(source == target))
+        if self._matrices:
+            self._outdate(number, source, target, -1)
         self.outgoing.remove_one(table, number, source)
         self.incoming.remove_one(table, number, target)
 
@@ -147,6 +169,8 @@ class Topology:
         self, table: RelationshipTable, numbers: IntArray, sources: IntArray, targets: IntArray
     ) -> None:
         self._tally_all(numbers, sources, targets, -1)
+        if self._matrices:
+            self._outdate(numbers, sources, targets, -1)
         self.outgoing.remove(table, numbers, sources)
         self.incoming.remove(table, numbers, targets)
 
@@ -263,9 +287,11 @@ class Topology:
         matrix = copy.matrix
         if matrix is None:
             price = count // _ENTERED + table.count // _PASSED
+            price = count // _PATCHED if copy.can_be_patched else price
             copy.debt += price if share is None else round(share * count)
             if count and copy.debt >= price and COPIES.has_room(BUILDING_BYTES * count):
-                copy.keep(matrix := matrix_of(table, direction, types))
+                matrix = copy.patched(direction) or matrix_of(table, direction, types)
+                copy.keep(matrix)
         return matrix
 
     def degree_max(self, table: RelationshipTable, direction: str, types: Selection) -> int:

@@ -80,6 +80,7 @@ class Factors:
         "_compiled",
         "_ends",
         "_execution",
+        "_is_piece",
         "_loops",
         "_matrices",
         "_pairs",
@@ -89,9 +90,15 @@ class Factors:
     )
 
     def __init__(
-        self, compiled: CompiledPattern, given: Weights | None, execution: Execution, room: Room
+        self,
+        compiled: CompiledPattern,
+        given: Weights | None,
+        execution: Execution,
+        room: Room,
+        is_piece: bool = False,
     ) -> None:
-        self._compiled, self._room = compiled, room
+        """``is_piece``: there are many like it, so none should take a pass over a whole matrix."""
+        self._compiled, self._room, self._is_piece = compiled, room, is_piece
         terms = compiled.terms_in(execution.context.root)
         if terms is None:
             raise CannotCountError
@@ -187,15 +194,18 @@ class Factors:
         """
         name, root = self._compiled.pattern.nodes[variable], self._execution.context.root
         matrix, side = self._matrices.get(found_by[0]), found_by[1]
-        self._room.hold(24 * len(weights.nodes))
+        self._room.hold(8 * len(weights.nodes))  # for the sums of its branches
         for node, label in self._compiled.pattern.labels:
             if node != name or not len(weights.nodes):
                 continue
             if matrix is None or not root.ends_have_label(matrix, side, label, len(weights.nodes)):
                 passes = root.has_label(weights.nodes, label)
-                weights = weights.times(Weights.of(weights.nodes, passes))
+                if not passes.all():
+                    self._room.hold(16 * len(weights.nodes))
+                    weights = weights.times(Weights.of(weights.nodes, passes))
         for part, operator in self._compiled.parts:
             if part.node == name and len(weights.nodes):
+                self._room.hold(16 * len(weights.nodes))
                 weights = weights.times(self._run(part, operator, weights.nodes))
         return weights
 
@@ -283,7 +293,8 @@ class Factors:
         is_tested = self._compiled.pattern.links[number].target in names
         step = len(nodes) // _SAMPLED_NODES + 1
         size = step * _entries(matrix, _rows_of(matrix, nodes[step // 2 :: step]))
-        if size * (_TESTED_SHARE if is_tested else _COPIED_SHARE) >= pairs.size:
+        share = _TESTED_SHARE if is_tested or self._is_piece else _COPIED_SHARE
+        if size * share >= pairs.size:
             return pairs
         places = _rows_of(matrix, nodes)
         self._room.hold(24 * _entries(matrix, places))

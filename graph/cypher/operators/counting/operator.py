@@ -191,7 +191,7 @@ class CountMatchesOperator(Operator):
         """The counts for the given first nodes, or for any: all at once if that fits."""
 
         def count(first: Weights | None) -> Iterator[Counts]:
-            factors = Factors(self.compiled, first, execution, room)
+            factors = Factors(self.compiled, first, execution, room, first is not given)
             return self._sums(factors, variables, execution.budget, room)
 
         used_bytes = execution.budget.used_bytes

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 from functools import cache
+from itertools import product
 from random import Random
 
 import numpy as np
@@ -21,7 +22,7 @@ from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import CypherTypeError, LimitError
-from rayft.graph.storage.adjacency import matrix_between
+from rayft.graph.storage.adjacency import matrix_between, topology
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import numbered
 from tests.differential.compare import always_counting
@@ -296,6 +297,31 @@ def test_a_matrix_lasts_until_its_type_is_written_or_the_cache_drops_it():
     assert len(second.counts) == HUB + 1
     COPIES.clear()
     assert matrix() is not second
+    graph.run("MATCH (h:H) UNWIND range(1, 600) AS i CREATE (h)-[:S]->()")
+    assert len(matrix().counts) == HUB + 601
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_patched_matrix_equals_a_new_one(seed, monkeypatch):
+    random, graph = Random(seed), _own(Graph("UNWIND range(0, 11) AS i CREATE (:N {i: i})"))
+    create = "UNWIND $pairs AS p MATCH (a {i: p[0]}), (b {i: p[1]}) CREATE (a)-[:%s]->(b)"
+    delete = "MATCH (a)-[r]->(b) WHERE a.i IN $pairs[0] OR b.i = $pairs[0][0] DELETE r"
+    keys = [*product(("out", "in", "both"), (None, ("R",)))]
+    graph.run("CREATE (a)-[:R]->(a)-[:S]->(a)")
+    made, make = [], topology.matrix_of
+    monkeypatch.setattr(topology, "matrix_of", lambda *given: made.append(given) or make(*given))
+    for _ in range(14):
+        for _ in range(random.randint(1, 2)):
+            pairs = [[random.randrange(12) for _ in "ab"] for _ in range(random.choice((1, 6)))]
+            graph.run(
+                random.choice((create % "R", create % "R", create % "S", delete)), pairs=pairs
+            )
+        for direction, types in keys:
+            root = graph.root
+            new = make(root.table, direction, types and (root.type_id("R"),))
+            found = root.adjacency_matrix(None, direction, types)
+            assert all(map(np.array_equal, found[:6], new[:6]))
+    assert len(made) == len(keys)
 
 
 def test_a_reader_of_few_nodes_makes_no_matrix():

@@ -1,0 +1,83 @@
+"""Brings an adjacency matrix up to date after a few writes, by copying its arrays once."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import numpy as np
+
+from rayft.graph.storage.adjacency.runs import Array
+from rayft.graph.storage.base.distinct import among, distinct
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["patched"]
+
+
+def patched(
+    old_sources: IntArray,
+    old_targets: IntArray,
+    starts: Array,
+    columns: Array,
+    counts: Array | None,
+    changes: Mapping[tuple[int, int], int],
+) -> tuple[IntArray, IntArray, Array, Array, Array | None]:
+    """Add numbers other than 0 to the cells of some pairs of nodes, in new arrays.
+
+    The arguments and the result are the fields of an ``AdjacencyMatrix``, with None for counts
+    that are all 1. No row or column of either is empty.
+    """
+    pairs = np.array(sorted(changes), dtype=np.int64)
+    added = np.array([changes[source, target] for source, target in pairs.tolist()], np.float64)
+    sources, gaps = _with_nodes(old_sources, pairs[:, 0])
+    starts = np.insert(starts, gaps, starts[gaps])
+    targets, gaps = _with_nodes(old_targets, pairs[:, 1])
+    if len(gaps) and gaps[0] < len(old_targets):
+        columns = _shifted(np.arange(len(old_targets), dtype=columns.dtype), gaps, 1).take(columns)
+    rows, wanted = sources.searchsorted(pairs[:, 0]), targets.searchsorted(pairs[:, 1])
+    lows, highs = starts[rows], starts[rows + 1]
+    wanted = wanted.astype(columns.dtype)  # or else each search would convert its row
+    found = zip(lows.tolist(), highs.tolist(), wanted, strict=True)
+    places = np.array([low + columns[low:high].searchsorted(at) for low, high, at in found])
+    is_new = (places == highs) | (columns.take(places, mode="clip") != wanted)
+    totals = added + np.where(is_new, 0, 1 if counts is None else counts.take(places, mode="clip"))
+    is_gone = totals == 0
+    # The places of the new entries, once those that are gone have been removed.
+    inserted = places[is_new] - places[is_gone].searchsorted(places[is_new])
+    if counts is not None or (totals > 1).any():
+        counts = np.ones(len(columns)) if counts is None else counts.copy()
+        counts[places[~is_new]] = totals[~is_new]
+        counts = _edited(counts, places[is_gone], inserted, totals[is_new])
+        counts = None if counts.max(initial=1) == 1 else counts
+    columns = _edited(columns, places[is_gone], inserted, wanted[is_new])
+    starts = _shifted(starts, rows + 1, is_new.astype(np.int64) - is_gone)
+    if is_gone.any():
+        empty = distinct(rows[starts[rows] == starts[rows + 1]])
+        sources, starts = np.delete(sources, empty), np.delete(starts, empty)
+        is_met = np.zeros(len(targets), dtype=np.bool_)
+        is_met[columns] = True
+        if len(empty := np.flatnonzero(~is_met)):
+            columns = _shifted(np.arange(len(targets), dtype=columns.dtype), empty, -1).take(
+                columns
+            )
+            targets = np.delete(targets, empty)
+    return sources, targets, starts, columns, counts
+
+
+def _with_nodes(nodes: IntArray, more: IntArray) -> tuple[IntArray, IntArray]:
+    """Ascending nodes with some more, and the places before which the new ones were put."""
+    more = distinct(more)
+    new = more[~among(more, nodes)]
+    gaps = nodes.searchsorted(new)
+    return np.insert(nodes, gaps, new) if len(new) else nodes, gaps
+
+
+def _shifted(numbers: Array, firsts: IntArray, steps: IntArray | int) -> Array:
+    """Add each step to all numbers from its first on, in place. ``firsts`` ascend."""
+    shifts = np.broadcast_to(steps, len(firsts)).cumsum().astype(numbers.dtype)
+    numbers[firsts[0] :] += shifts.repeat(np.diff(firsts, append=len(numbers)))
+    return numbers
+
+
+def _edited(values: Array, removed: IntArray, places: IntArray, new: Array) -> Array:
+    values = np.delete(values, removed) if len(removed) else values
+    return np.insert(values, places, new) if len(places) else values
