@@ -93,6 +93,8 @@ class RangeIndex(Index):
 
     def distinct_keys(self, entries: SortedEntries) -> int:
         """An estimate of the number of different keys in a root's entries of this index."""
+        if self.info.constraint is not None and len(self.info.properties) == 1:
+            return entries.size  # a sample would read every segment
         changes, distinct = self._estimate
         changed = abs(entries.changes - changes)
         if changed >= (_CHANGED_SHARE * entries.size if entries.size >= 64 else 1):

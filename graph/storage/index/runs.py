@@ -255,6 +255,10 @@ class IndexRun:
         """Whether there is memory for a merge with ``other``, which builds a run in the heap."""
         return True
 
+    def extended(self, other: IndexRun) -> IndexRun | None:
+        """This run followed by ``other``, if that can share what this one has stored."""
+        return None
+
     # single entries
 
     def entry(self, position: int) -> bytes:
@@ -357,14 +361,15 @@ class IndexRun:
             parts = [run.between(0, run.size, marks) for run, marks in (*segments, (other, None))]
             return IndexRun(*map(np.concatenate, zip(*parts, strict=True)))
         entries, owners = self.between(0, self.size, live)
+        added, added_owners = other.between(0, other.size, None)
         size = len(entries) + other.size
-        places = places_of(entries, other.entries) + np.arange(other.size)
+        places = places_of(entries, added) + np.arange(other.size)
         own = np.ones(size, dtype=np.bool_)
         own[places] = False
         all_entries = np.empty(size, dtype=f"S{max(self.width, other.width)}")
-        all_entries[own], all_entries[places] = entries, other.entries
+        all_entries[own], all_entries[places] = entries, added
         all_owners = np.empty(size, dtype=np.int64)
-        all_owners[own], all_owners[places] = owners, other.owners
+        all_owners[own], all_owners[places] = owners, added_owners
         return IndexRun(all_entries, all_owners)
 
 

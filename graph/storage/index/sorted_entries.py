@@ -358,11 +358,13 @@ def _with_runs(parts: Iterable[Part], runs: Iterable[IndexRun]) -> tuple[Part, .
     for new in runs:
         run = new
         for part in kept[::-1]:
-            if part[0].width_class == run.width_class and (
-                _live_count(part) < _SIZE_RATIO * run.size and part[0].may_be_merged(run)
-            ):
+            old, live = part
+            if old.width_class != run.width_class or _live_count(part) >= _SIZE_RATIO * run.size:
+                continue
+            longer = old.extended(run) if live is None else None
+            if longer is not None or old.may_be_merged(run):
                 kept.remove(part)
-                run = part[0].merged(part[1], run)
+                run = longer or old.merged(live, run)
         kept.append((run, None))
         kept.sort(key=_live_count, reverse=True)
     return tuple(kept)

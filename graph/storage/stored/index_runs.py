@@ -4,6 +4,9 @@ A sorted run is cut into *segments* of 65,536 entries. A segment is a block with
 the entries, and is read as a run of its own. The directory has the last entry of each, so a
 lookup reads one segment of each run. Runs never change: a checkpoint writes the new ones, and says
 in the directory which entries are removed and which are recent.
+
+Where keys ascend, as serial numbers and times do, a longer run shares the full segments of the one
+before it. So a load neither reads them back nor writes them again.
 """
 
 from __future__ import annotations
@@ -53,7 +56,11 @@ _NO_IDS: IntArray = np.empty(0, dtype=np.int64)
 
 
 class StoredRun(IndexRun):
-    """A run whose segments of ``2 ** bits`` entries are read when they are first needed."""
+    """A run whose segments of ``2 ** bits`` entries are read when they are first needed.
+
+    One that was ``extended`` has ``blocks`` only for its first segments. The others are in the
+    heap, and have their block as ``stored`` once they are written.
+    """
 
     __slots__ = ("_extents", "_last_array", "_segments", "bits", "blocks", "lasts")
 
@@ -70,16 +77,38 @@ class StoredRun(IndexRun):
         self.first, self.last, self.stored = first, lasts[-1], None
         self.bits, self.lasts, self.blocks = bits, lasts, blocks
         self._last_array = np.array(lasts, dtype=f"S{width}")
-        self._segments: list[IndexRun | None] = [None] * len(blocks)
+        self._segments: list[IndexRun | None] = [None] * len(lasts)
         self._extents: list[Extent | None] = [None] * len(blocks)
 
     def locate(self, source: Source) -> bool:
         """Find the blocks, and let go of those that have moved. Returns whether all are there."""
+        for segment in self._segments[len(self.blocks) :]:
+            if segment is None or segment.stored is None or not segment.stored.locate(source):
+                break
+            self._extents.append(None)
+            self.blocks.append(segment.stored)
         located = [block.locate(source) for block in self.blocks]
         for number, block in enumerate(self.blocks):
             if self._extents[number] is not block.extent:
                 self._segments[number] = self._extents[number] = None
         return all(located)
+
+    def write(self, sink: Sink) -> Steps[StoredRun]:
+        """See that ``sink`` has all segments, and return the run that has a block for each."""
+        blocks = self.blocks.copy()
+        for block in blocks:
+            is_kept = block.keep(sink)
+            assert is_kept, "a block that was located can be read"
+            yield
+        if len(blocks) == len(self.lasts):
+            return self
+        for segment in map(self._segment, range(len(blocks), len(self.lasts))):
+            written: Block | None = segment.stored
+            if written is None or not written.keep(sink):
+                written = segment.stored = _write_segment(segment.entries, segment.owners, sink)
+            blocks.append(written)
+            yield
+        return StoredRun(self.size, self.width, self.bits, self.first, self.lasts, blocks)
 
     def _segment(self, number: int) -> IndexRun:
         segment = self._segments[number]
@@ -118,7 +147,22 @@ class StoredRun(IndexRun):
     def may_be_merged(self, other: IndexRun) -> bool:
         if min(self.size + other.size, 1 << self.bits) * self.width > _SEGMENT_BYTES_MAX:
             return False
-        return len(self.blocks) == 1 or SPARE_MEMORY.has_room(_MERGE_COPIES * self.memory_bytes)
+        return len(self.lasts) == 1 or SPARE_MEMORY.has_room(_MERGE_COPIES * self.memory_bytes)
+
+    def extended(self, other: IndexRun) -> IndexRun | None:
+        full, step = self.size >> self.bits, 1 << self.bits
+        if not full or other.first <= self.last or other.width != self.width:
+            return None
+        rest = self.between(full * step, self.size, None), other.between(0, other.size, None)
+        entries, owners = map(np.concatenate, zip(*rest, strict=True))
+        added = [
+            IndexRun(entries[start : start + step], owners[start : start + step])
+            for start in range(0, len(entries), step)
+        ]
+        lasts, blocks = [*self.lasts[:full], *[run.last for run in added]], self.blocks[:full]
+        longer = StoredRun(self.size + other.size, self.width, self.bits, self.first, lasts, blocks)
+        longer._segments[len(blocks) :] = [*map(self._segment, range(len(blocks), full)), *added]
+        return longer
 
     def entry(self, position: int) -> bytes:
         return self._segment(position >> self.bits).entry(position & ((1 << self.bits) - 1))
@@ -211,7 +255,9 @@ def write_entries(entries: SortedEntries, sink: Sink) -> Steps[bytes]:
 
 
 def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
-    stored: StoredRun | None = run if isinstance(run, StoredRun) else run.stored
+    if isinstance(run, StoredRun):
+        return (yield from run.write(sink))
+    stored: StoredRun | None = run.stored
     for block in stored.blocks if stored is not None else ():
         if not block.keep(sink):
             stored = None
@@ -223,11 +269,15 @@ def _write_run(run: IndexRun, sink: Sink) -> Steps[StoredRun]:
     blocks, lasts = [], []
     for start in range(0, run.size, 1 << bits):
         entries, owners = run.between(start, start + (1 << bits), None)
-        blocks.append(Block(put(sink, owners.astype(np.int64).tobytes() + entries.tobytes())))
+        blocks.append(_write_segment(entries, owners, sink))
         lasts.append(entries.item(-1))
         yield
     stored = run.stored = StoredRun(run.size, run.width, bits, run.first, lasts, blocks)
     return stored
+
+
+def _write_segment(entries: ByteArray, owners: IntArray, sink: Sink) -> Block:
+    return Block(put(sink, owners.astype(np.int64).tobytes() + entries.tobytes()))
 
 
 def open_entries(directory: Directory) -> SortedEntries:

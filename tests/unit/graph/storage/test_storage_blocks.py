@@ -641,3 +641,35 @@ def test_serial_numbers_are_found_also_beside_one_that_is_out_of_line(odd: float
     for state in (root, BlockStore().reopened(root)):
         rows, ids = state.index_lookup_rows(state.indexes()[0], [Vector.from_values(asked)])
         assert [*zip(rows.tolist(), ids.tolist(), strict=True)] == wanted
+
+
+@pytest.mark.parametrize("lag", [0, 1])
+def test_ascending_keys_leave_full_segments_in_their_blocks(lag: int) -> None:
+    """A checkpoint is adopted ``lag`` batches after it began."""
+    root, store, write_set = Root.empty(), BlockStore(), WriteSet()
+    write_set.create_constraint(ConstraintSpec("N", ("a",), name="serial"))
+    root.apply(write_set)
+
+    def create(first: int, numbers: Any) -> None:
+        write_set = WriteSet()
+        ids = np.arange(first, first + len(numbers))
+        write_set.create_nodes(ids, ("N",), {"a": Vector.from_values(list(numbers))})
+        root.apply(write_set)
+
+    for batch in range(6):
+        before = root.fork()
+        create(5_000 * batch, range(10_000 * batch, 10_000 * batch + 10_000, 2))
+        store.write(before if lag else root)
+        adopt(root, store)
+        if not batch:
+            store.write(root)
+            adopt(root, store)
+    ((run, _),) = root.ranges["serial"].parts
+    assert len(run.blocks) >= 25_000 // 4_096
+    assert not any(run._segments[: 20_000 // 4_096]), "they were not read back"
+    create(30_000, range(60_000, 70_000, 2))
+    create(35_000, range(1, 20_000, 2))  # among the others
+    wanted = [n // 2 + (35_000 if n % 2 else 0) for n in range(70_000) if n < 20_000 or not n % 2]
+    for state in (before, root, store.reopened(root)):
+        ids = list(state.ranges["serial"].walk(b"", END))
+        assert ids == (list(range(25_000)) if state is before else wanted)
