@@ -42,11 +42,9 @@ class FlatLists:
         "longest",
     )
 
-    def __init__(
-        self, first: int, counts: IntArray, relationships: Array, neighbours: Array
-    ) -> None:
-        bounds = np.zeros(len(counts) + 1, dtype=np.int64)
-        counts.cumsum(out=bounds[1:])
+    def __init__(self, first: int, counts: Array, relationships: Array, neighbours: Array) -> None:
+        bounds = np.zeros(len(counts) + 1, dtype=counts.dtype)
+        counts.cumsum(dtype=counts.dtype, out=bounds[1:])
         self._first, self._starts, self._stops = first, bounds[:-1], bounds[1:]
         self._relationships, self._neighbours = relationships, neighbours
         self._marks = np.zeros(len(counts), dtype=np.bool_)
@@ -55,7 +53,7 @@ class FlatLists:
     def of(self, ids: IntArray) -> tuple[IntArray, IntArray]:
         """Where the entries of each node start, and how many they are."""
         places = ids - self._first
-        starts = self._starts.take(places, mode="clip")
+        starts = self._starts.take(places, mode="clip").astype(np.int64, copy=False)
         return starts, self._stops.take(places, mode="clip") - starts
 
     def relationships_at(self, index: IntArray) -> IntArray:
@@ -114,10 +112,12 @@ def flat_copy(
     count = min(count, sum([groups[number].size for number in numbers if number not in left_out]))
     if covered > _SPARSENESS_MAX * len(numbers) + _SPARE_GROUPS:
         return None
-    if not COPIES.has_room(8 * count + 17 * covered * CHUNK_IDS):
+    width = np.dtype(np.int32 if count < 2**31 else np.int64)
+    counts_bytes = width.itemsize * covered * CHUNK_IDS
+    if not COPIES.has_room(8 * count + counts_bytes + covered * CHUNK_IDS, counts_bytes):
         return None
     first, end = (numbers[0] << CHUNK_BITS) - 1, 0
-    counts = np.zeros(covered * CHUNK_IDS + 2, dtype=np.int64)
+    counts = np.zeros(covered * CHUNK_IDS + 2, dtype=width)
     columns: list[Array] = [np.empty(count, np.int32), np.empty(count, np.int32)]
     for number in numbers:
         if number in left_out:

@@ -12,7 +12,6 @@ its dead entries, and is compacted when they are more than half of it.
 from __future__ import annotations
 
 from bisect import bisect_left
-from itertools import pairwise
 from typing import Any
 
 import numpy as np
@@ -25,9 +24,8 @@ from rayft.graph.storage.adjacency.runs import (
     Array,
     Entries,
     Selection,
-    concatenated,
+    merged,
     of_types,
-    ordered,
     sorted_entries,
     taken,
 )
@@ -180,7 +178,7 @@ class Group:
         while len(runs) > kept and size * _MERGE_RATIO >= runs[-1].size:
             size += runs[-1].size
             parts.append(runs.pop().arrays().entries)
-        entries = self._live(_merged(parts), table)
+        entries = self._live(merged(parts), table)
         if len(entries[0]):
             runs.append(AdjacencyRun.of(entries))
         self._set_runs(tuple(runs), size - len(entries[0]))
@@ -228,7 +226,7 @@ class Group:
             parts.append(self.latest_entries())
         if types is not None:
             parts = [taken(part, of_types(part[0], types).nonzero()[0]) for part in parts]
-        return self._live(_merged(parts), table)
+        return self._live(merged(parts), table)
 
     def list_of(
         self, local: int, types: Selection, table: RelationshipTable
@@ -242,7 +240,7 @@ class Group:
             keys, relationships, neighbours = np.array(sorted(latest), np.int64).T.copy()
             part = keys, relationships, neighbours
             parts.append(part if types is None else taken(part, of_types(keys, types)))
-        entries = _merged(parts)
+        entries = merged(parts)
         is_marked = self.nodes_with_dead >> local & 1
         found = (self._live(entries, table) if is_marked else entries)[1:]
         if len(entries[0]) > _JOINED_MIN and (is_marked or len(parts) > 1):
@@ -271,13 +269,3 @@ def _parts_of(run: AdjacencyRun, local: int, types: Selection) -> list[Entries]:
         if start < low:
             parts.append(taken(entries, slice(start, low)))
     return parts
-
-
-def _merged(parts: list[Entries]) -> Entries:
-    """Merge entries that are ordered in each part."""
-    parts = [part for part in parts if len(part[0])]
-    entries = concatenated(parts)
-    for before, after in pairwise(parts):
-        if (before[0].item(-1), before[1].item(-1)) > (after[0].item(0), after[1].item(0)):
-            return ordered(entries)
-    return entries

@@ -344,14 +344,25 @@ class Adjacency:
             degrees[outdated] = self._count(table, types, count, ids.take(outdated))
         return degrees
 
-    def entry_counts(self, types: Selection, ids: IntArray) -> IntArray:
+    def entry_counts(
+        self, table: RelationshipTable, types: Selection, count: int, ids: IntArray
+    ) -> IntArray:
         """The ``entry_count`` of each of the nodes ``ids``, or another bound that is as close."""
         lists, outdated = self._copied(types, ids)
         if lists is not None and outdated is None:
             return lists.of(ids)[1]
-        if _are_few(ids):
-            return np.array([self.entry_count(types, node) for node in ids.tolist()], np.int64)
-        return Stretches(self.groups, ids, types).counts()
+        nodes = ids if outdated is None else ids.take(outdated)
+        if _are_few(nodes):
+            found = np.array([self.entry_count(types, node) for node in nodes.tolist()], np.int64)
+        else:
+            stretches = Stretches(self.groups, nodes, types)
+            found = stretches.counts()
+            self._owe(table, types, count, stretches.run_count + len(nodes) // _ROWS_PER_RUN)
+        if lists is None:
+            return found
+        counts = lists.of(ids)[1]
+        counts[outdated] = found
+        return counts
 
     def _count(
         self, table: RelationshipTable, types: Selection, count: int, ids: IntArray

@@ -33,8 +33,8 @@ __all__ = [
     "matrix_of",
 ]
 
-# While a matrix is made, so much is held for each of its relationships.
-BUILDING_BYTES = 48
+# While a matrix is made, so much is held for each of its relationships, and about so much stays.
+BUILDING_BYTES, _KEPT_BYTES = 48, 24
 # Each write copies the list of the changes since a matrix was made, so no more are listed.
 CHANGES_MAX = 512
 # The source and the target of a relationship, and 1 if it was created or -1 if it was deleted.
@@ -102,6 +102,11 @@ class MatrixCopy:
         sources, targets, starts, columns, counts = patched(*matrix[:4], counts, net)
         ones = _ones(len(columns)) if counts is None else counts
         return AdjacencyMatrix(sources, targets, starts, columns, ones, counts is None, {})
+
+    @staticmethod
+    def fits(count: int) -> bool:
+        """Whether there is room to make and to keep a matrix of so many relationships."""
+        return COPIES.has_room(_KEPT_BYTES * count, (BUILDING_BYTES - _KEPT_BYTES) * count)
 
     def keep(self, matrix: AdjacencyMatrix) -> None:
         self.matrix, self.debt, self._older = matrix, 0, None

@@ -8,6 +8,7 @@ offset of each node's first entry, as a CSR matrix does.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import pairwise
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -34,6 +35,7 @@ __all__ = [
     "Selection",
     "Unsorted",
     "concatenated",
+    "merged",
     "narrowed",
     "of_types",
     "offsets_of",
@@ -61,10 +63,13 @@ ANY_TYPE = -1
 TYPE_CLASSES = 30
 # Up to so many types are searched for one by one. More are picked from all of a node's entries.
 SEARCHED_TYPES_MAX = 16
+# Larger merges are done for one range of keys after the other.
+_SORTED_AT_ONCE = 1 << 16
 # A longer run belongs to a hub, whose first reader should not pay for a pass over it.
 _CLASSIFIED_MAX = 1 << 17
 
 _EMPTY: IntArray = np.empty(0, dtype=np.int64)
+_FIRST_KEYS = np.arange(CHUNK_IDS + 1, dtype=np.int32) << TYPE_BITS  # of each node
 NO_EDGES: Edges = (_EMPTY, _EMPTY, _EMPTY)
 
 assert CATALOG_NAMES_MAX <= TYPE_MASK
@@ -100,8 +105,42 @@ def ordered(entries: Entries, *, merges: bool = True) -> Entries:
     packed <<= bits
     packed |= relationships
     order = packed.argsort(kind="stable" if merges else None)
-    del packed  # the group of a hub has millions of entries
+    del packed  # a hub has millions of entries
     return taken(entries, order)
+
+
+def merged(parts: Sequence[Entries]) -> Entries:
+    """Merge entries that are ordered in each part."""
+    parts = [part for part in parts if len(part[0])]
+    if all(_last(before) <= _first(after) for before, after in pairwise(parts)):
+        return concatenated(parts)
+    size = sum([len(part[0]) for part in parts])
+    if size <= 2 * _SORTED_AT_ONCE:
+        return ordered(concatenated(parts))
+    # Sorting takes four times the memory of the result, and a group of hubs has millions.
+    step = max(_SORTED_AT_ONCE // len(parts), 1)
+    keys = np.unique(np.concatenate([part[0][step::step] for part in parts]))[:: len(parts)]
+    cuts = [[0, *part[0].searchsorted(keys).tolist(), len(part[0])] for part in parts]
+    whole = [np.empty(size, np.result_type(*columns)) for columns in zip(*parts, strict=True)]
+    done = 0
+    for number in range(len(keys) + 1):
+        pieces = [
+            taken(part, slice(*at[number : number + 2]))
+            for part, at in zip(parts, cuts, strict=True)
+        ]
+        piece = ordered(concatenated(pieces))
+        for column, values in zip(whole, piece, strict=True):
+            column[done : done + len(values)] = values
+        done += len(piece[0])
+    return whole[0], whole[1], whole[2]
+
+
+def _first(entries: Entries) -> tuple[int, int]:
+    return entries[0].item(0), entries[1].item(0)
+
+
+def _last(entries: Entries) -> tuple[int, int]:
+    return entries[0].item(-1), entries[1].item(-1)
 
 
 def sorted_entries(chain: Unsorted | None) -> Entries:
@@ -126,6 +165,8 @@ def offsets_type(size: int) -> np.dtype[Any]:
 
 
 def offsets_of(keys: Array) -> Array:
+    if len(keys) > _SORTED_AT_ONCE:
+        return keys.searchsorted(_FIRST_KEYS).astype(offsets_type(len(keys)))
     counts = np.bincount((keys >> TYPE_BITS) + 1, minlength=CHUNK_IDS + 1)
     return counts.cumsum().astype(offsets_type(len(keys)))
 

@@ -14,14 +14,12 @@ import numpy as np
 
 from rayft.graph.storage.adjacency.lists import LISTED_MAX, Adjacency, Incident, merged_rows
 from rayft.graph.storage.adjacency.matrices import (
-    BUILDING_BYTES,
     CHANGES_MAX,
     AdjacencyMatrix,
     MatrixCopy,
     matrix_of,
 )
 from rayft.graph.storage.adjacency.runs import NO_EDGES, Edges, Selection, taken
-from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.forked_dict import forked
 from rayft.graph.storage.cells.chunked import Epoch
@@ -289,7 +287,7 @@ class Topology:
             price = count // _ENTERED + table.count // _PASSED
             price = count // _PATCHED if copy.can_be_patched else price
             copy.debt += price if share is None else round(share * count)
-            if count and copy.debt >= price and COPIES.has_room(BUILDING_BYTES * count):
+            if count and copy.debt >= price and copy.fits(count):
                 matrix = copy.patched(direction) or matrix_of(table, direction, types)
                 copy.keep(matrix)
         return matrix

@@ -31,9 +31,9 @@ class Copies:
         self._ended: list[weakref.ref[Copy]] = []
         self._lock = threading.Lock()
 
-    def has_room(self, size_bytes: int) -> bool:
-        """Whether a copy of this size is worth making."""
-        return size_bytes <= self.bytes_max and SPARE_MEMORY.has_room(size_bytes)
+    def has_room(self, size_bytes: int, passing_bytes: int = 0) -> bool:
+        """Whether a copy of this size is worth making, which takes ``passing_bytes`` more."""
+        return size_bytes <= self.bytes_max and SPARE_MEMORY.has_room(size_bytes + passing_bytes)
 
     def add(self, owner: Copy, size_bytes: int) -> None:
         """Count a copy that ``owner`` has made, and drop older ones to make room for it."""

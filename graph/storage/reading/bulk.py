@@ -375,8 +375,9 @@ class Reads(RootState):
     ) -> IntArray:
         """An upper bound on each node's degree, for which no relationship is looked at."""
         selection, bounds = self._selection(types), np.zeros(len(ids), dtype=np.int64)
-        for side in self.topology.sides(direction) if len(ids) and selection != () else ():
-            bounds += side.entry_counts(selection, ids)
+        count = self.topology.count(self.table, selection)
+        for side in self.topology.sides(direction) if len(ids) and count else ():
+            bounds += side.entry_counts(self.table, selection, count, ids)
         return bounds
 
     def degree_max(self, direction: str, types: tuple[str, ...] | None = None) -> int:

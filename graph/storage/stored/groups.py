@@ -31,10 +31,9 @@ from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
     AdjacencyRun,
     RunArrays,
-    concatenated,
+    merged,
     offsets_of,
     offsets_type,
-    ordered,
 )
 from rayft.graph.storage.base.blocks import (
     Block,
@@ -85,7 +84,7 @@ def _parsed(data: memoryview, size: int) -> RunArrays:
         arrays.append(np.frombuffer(data, dtype, count, position))
         position += arrays[-1].nbytes + -arrays[-1].nbytes % 8
     keys, relationships, neighbours, *stored = arrays
-    if position != len(data) or (keys >> TYPE_BITS + CHUNK_BITS).any():
+    if position != len(data) or keys.view(np.uint32).max(initial=0) >> TYPE_BITS + CHUNK_BITS:
         raise ValueError("a wrong length or key")
     offsets = stored[0] if stored else offsets_of(keys)
     if offsets[0] or offsets[-1] != size or (offsets[1:] < offsets[:-1]).any():
@@ -161,7 +160,7 @@ def _write_runs(runs: tuple[AdjacencyRun, ...], sink: Sink) -> list[tuple[Block,
     if len(runs) > 1 and runs[0].size <= _MERGE_RATIO * (size - runs[0].size):
         known = runs[-1].merged_into
         if known is None or known[0] != runs[:-1] or not known[1].keep(sink):
-            whole = RunArrays.of(ordered(concatenated([run.arrays().entries for run in runs])))
+            whole = RunArrays.of(merged([run.arrays().entries for run in runs]))
             known = runs[-1].merged_into = runs[:-1], _write_run(whole, sink)
         return [(known[1], size)]
     written = []

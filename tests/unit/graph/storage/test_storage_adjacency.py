@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import tracemalloc
 from collections import defaultdict
 from random import Random
 
@@ -10,7 +11,7 @@ import pytest
 from neo4j.time import Date
 
 from rayft.graph.errors import ConflictError
-from rayft.graph.storage.adjacency import groups
+from rayft.graph.storage.adjacency import groups, runs
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec
@@ -87,6 +88,7 @@ class Modelled:
 )
 def test_a_random_history_in_both_versions(seed: int, first_id: int, monkeypatch) -> None:
     monkeypatch.setattr(groups, "_TAIL_MAX", 1_024 if seed % 2 else 40)
+    monkeypatch.setattr(runs, "_SORTED_AT_ONCE", 65_536 if seed % 3 == 2 else 100)
     graph, store = Modelled(seed, first_id), BlockStore()
     rng = graph.rng
     graph.create(2_500)
@@ -146,3 +148,37 @@ def test_an_old_root_is_converted_within_the_limit_of_the_cache(monkeypatch) -> 
     for side in graph.root.topology.sides():
         assert all(run.extent for group in side.groups.values() for run in group.runs)
     graph.check("both", None)
+
+
+def test_a_merge_of_large_runs_takes_little_more_than_its_result(monkeypatch) -> None:
+    monkeypatch.setattr(runs, "_SORTED_AT_ONCE", 2_000)
+    keys = np.random.default_rng(1).integers(0, 4_096, 60_000, np.int32) << 16
+    whole = keys, np.arange(60_000, dtype=np.int32), keys >> 3
+    parts = [runs.ordered(runs.taken(whole, rows)) for rows in (slice(50_000), slice(50_000, None))]
+    tracemalloc.start()
+    try:
+        found, peak_bytes = runs.merged(parts), tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert np.array_equal(found, runs.ordered(whole))
+    assert peak_bytes < 1.5 * 12 * 60_000
+
+
+def test_bounds_of_degrees_pay_for_a_flat_copy() -> None:
+    graph = Modelled(1)
+    graph.create(500)
+    nodes = np.array(graph.nodes)
+    bounds = [graph.root.degree_bounds(nodes, "in", ("T0",)) for _ in range(20)]
+    assert graph.root.flat_adjacency("in", ("T0",))
+    graph.create(30)
+    degrees = graph.root.degree(nodes, "in", ("T0",))
+    assert (graph.root.degree_bounds(nodes, "in", ("T0",)) == degrees).all()
+    assert (bounds[0] == bounds[-1]).all() and degrees.sum() > bounds[0].sum()
+
+
+def test_a_matrix_needs_room_in_the_cache_only_for_what_stays(monkeypatch) -> None:
+    graph = Modelled(1)
+    graph.create(500)
+    for bytes_max, is_made in ((500 * 10, False), (500 * 30, True)):
+        monkeypatch.setattr(COPIES, "bytes_max", bytes_max)
+        assert (graph.root.adjacency_matrix(None, "out", None) is not None) == is_made
