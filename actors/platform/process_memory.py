@@ -71,12 +71,13 @@ class ProcessMemory:
 
 
 class MeasuredMemory(ProcessMemory):
-    """The memory of a user's process, which is measured and otherwise left alone. Thread-safe."""
+    """The memory of a user's process, whose settings are left alone. Thread-safe."""
 
     has_program = True
 
     def __init__(self) -> None:
         self.machine_bytes = machine_bytes()
+        self._trim = _malloc_trim()
         self._page_bytes = os.sysconf("SC_PAGE_SIZE")
         self._statm = os.open("/proc/self/statm", os.O_RDONLY) if sys.platform == "linux" else None
         if self._statm is not None:
@@ -90,6 +91,10 @@ class MeasuredMemory(ProcessMemory):
 
         return int(psutil.Process().memory_info().rss)
 
+    def trim(self) -> None:
+        if self._trim is not None:
+            self._trim()
+
 
 class RealMemory(MeasuredMemory):
     """The memory of a process that is the database's own. Thread-safe."""
@@ -98,28 +103,27 @@ class RealMemory(MeasuredMemory):
 
     def __init__(self) -> None:
         super().__init__()
-        self._trim = _prepare_malloc()
+        _use_one_arena()
         refuse_huge_pages()
         gc.set_threshold(_YOUNG_OBJECTS_MAX)
         self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
-
-    def trim(self) -> None:
-        if self._trim is not None:
-            self._trim()
 
     def collect(self) -> None:
         gc.collect()
 
 
-def _prepare_malloc() -> Callable[[], object] | None:
-    """Set up ``malloc``, and return what trims it. Unknown ones return memory by themselves."""
+def _malloc_trim() -> Callable[[], object] | None:
+    """What has ``malloc`` return its free pages. Unknown ones return memory by themselves."""
     library = ctypes.CDLL(None)
     if hasattr(library, "mallctl"):
         return partial(library.mallctl, _PURGE_ALL, None, None, None, ctypes.c_size_t(0))
-    if hasattr(library, "malloc_trim"):
+    return partial(library.malloc_trim, 0) if hasattr(library, "malloc_trim") else None
+
+
+def _use_one_arena() -> None:
+    library = ctypes.CDLL(None)
+    if hasattr(library, "malloc_trim") and not hasattr(library, "mallctl"):  # that of glibc
         library.mallopt(_M_ARENA_MAX, 1)
-        return partial(library.malloc_trim, 0)
-    return None
 
 
 def _shared_bytes() -> int:

@@ -18,8 +18,9 @@ stopped. A loan ends when its statement's objects are freed, which is when the m
 measured twice a second, by a *sweep*.
 
 Each sweep first returns freed pages to the operating system, unless the server is at work and far
-below its limit. It collects garbage if there is a sign of some. Nobody tells the pool that memory
-was freed: both chores are only kept to a part of the time, a larger one when memory is short.
+below its limit. In a user's program it does so only after large statements, checkpoints and growth.
+It collects garbage if there is a sign of some. Both chores are kept to a part of the time, a larger
+one when memory is short.
 """
 
 from __future__ import annotations
@@ -68,6 +69,8 @@ _MEASURE_SECONDS = 0.002
 # when memory is short.
 _REST_TIMES, _REST_TIMES_WHEN_SHORT = 100, 4
 _REST_SECONDS_MAX = 5.0
+# In a user's program each thread has an arena of ``malloc``, whose freed pages no other one uses.
+_REST_TIMES_IN_PROGRAM = 20
 # While memory is short, garbage is collected so often if the graph has changed.
 _COLLECT_SECONDS = 5.0
 # The most that a byte of the log adds to the data, as far as it can be told beside running queries.
@@ -77,6 +80,8 @@ _DECODED_PER_BYTE = 12
 # Below this part of the limit, freed pages stay while there is work: it would take them again at
 # once, and each would cost a fault.
 _AMPLE_PART = 0.125
+# A user's program has freed pages of its own, which stay until the process has grown by this.
+_PROGRAM_GROWTH_BYTES = 32 * _MIB
 # An uncommitted change of one entity.
 _STEP_BYTES = 512
 # A transaction that holds less, and is younger, is not closed to make room.
@@ -195,13 +200,14 @@ class MemoryPool:
         self.admit: Callable[[int], None] = lambda _: None
         self._mutex = threading.Lock()
         self._loans: WeakSet[Loan] = WeakSet()
-        self._trim = _Chore(process.trim, clock)
+        self._trim = _Chore(self._return_pages, clock)
         self._collect = _Chore(process.collect, clock)
         self._measured_at = self._stopped_at = -inf
         self._ending: WeakSet[Loan] = WeakSet()  # those of aborted transactions, at the last sweep
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
         self._collected = -inf, 0, 0  # time, ``log_bytes`` and ``stopped``, when memory was short
         self._swept_log_bytes = 0
+        self._least_bytes = process.resident_bytes()  # since freed pages were last returned
         self._peak_bytes = 0  # the most resident bytes at a sweep, since they were last halved
 
     def share_machine(self, servers: int) -> None:
@@ -361,6 +367,14 @@ class MemoryPool:
 
     # ----------------------------------------------------------------- from time to time
 
+    def _return_pages(self) -> None:
+        self._process.trim()
+        self._least_bytes = self.resident_bytes()
+
+    def note_freed(self) -> None:
+        """Have a later sweep return freed pages, also in a user's program."""
+        self._trim.due = True
+
     def release(self) -> None:
         """Return all memory that is not in use, however long that takes."""
         self._collect.due = self._trim.due = True
@@ -378,8 +392,13 @@ class MemoryPool:
         rest_times = _REST_TIMES_WHEN_SHORT if is_short else _REST_TIMES
         self._collect.due |= self._suspects_garbage(resident, is_short)
         self._collect.run(rest_times)
-        is_idle = log_bytes == self._swept_log_bytes and not self._loans
-        self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
+        if self.has_program:
+            self._least_bytes = min(self._least_bytes, resident)
+            self._trim.due |= is_short or resident > self._least_bytes + _PROGRAM_GROWTH_BYTES
+            rest_times = min(rest_times, _REST_TIMES_IN_PROGRAM)
+        else:
+            is_idle = log_bytes == self._swept_log_bytes and not self._loans
+            self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
         self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)

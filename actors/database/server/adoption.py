@@ -86,6 +86,11 @@ class Adoption:
         ]
         self._step(waiting, done)
 
+    def release_pages(self) -> None:
+        """Take the pages of the newest checkpoint's files out of the process. In any thread."""
+        for file in self._blocks.base.files.values():
+            file.release_pages()
+
     def _step(self, waiting: list[Database], done: Task) -> None:
         until, base = self._clock() + STEP_SECONDS, self._blocks.base
         while waiting:

@@ -99,6 +99,7 @@ class Reclaimer:
         self._clock = clock
         self._busy_at, self._busy_bytes = clock(), 0  # when the log last grew much, and to what
         self._least = -1, 0  # the count of snapshots, and the least data since the last one
+        self._saved_count = 0  # of snapshots, at the last sweep
         self._last_due = inf  # when large work will have ended for long enough
         self._last_index = 0  # that the last checkpoint waits for; 0 if none is wanted
         self._last_deadline = inf
@@ -129,6 +130,9 @@ class Reclaimer:
         if self._freeing and not (self._compacting or self._last_index or self._thread.saving):
             self._finish_freeing()
         self._limit_cache()
+        if (saved_count := self._thread.saved_count) != self._saved_count:
+            self._saved_count = saved_count
+            self._after_snapshot()
         self._pool.sweep(self._machine.replica.applied_index)
         if self._last_index:
             self._thread.lane.submit(self._take_last_checkpoint)
@@ -137,6 +141,15 @@ class Reclaimer:
         self._freeing = [self._asking.popleft() for _ in range(len(self._asking))]
         self._compacting = True
         self._thread.lane.submit(partial(self._compact, thorough=bool(self._freeing)))
+
+    def _after_snapshot(self) -> None:
+        """Give back what a snapshot has freed, and in a user's program the pages that a load read.
+
+        The merges of a load read many mapped blocks once, which are garbage afterwards.
+        """
+        self._pool.note_freed()
+        if self._pool.has_program and self._clock() < self._last_due < inf:
+            self._thread.adoption.release_pages()
 
     def _finish_freeing(self) -> None:
         if not self._freed:  # the server loop cuts the log meanwhile

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import TypeAlias
 
-from rayft.actors.database.storage.disk import AppendFile, Disk, MappedFile
+from rayft.actors.database.storage.disk import AppendFile, Disk, MappedFile, release_pages
 from rayft.actors.database.storage.parity import Parity, corrected, read_leniently, syndrome_of
 from rayft.graph.storage.base.blocks import block_name
 
@@ -124,6 +124,9 @@ class BlockFile:
         self._verified.discard(offset)
         found = self.loss if offset + place[3] > self.present_bytes else found
         return self._on_bad_block(place, found, offset in self._viewed)
+
+    def release_pages(self) -> None:
+        release_pages(self._file)
 
     def corrected(self, places: Iterable[Place]) -> Iterator[tuple[bytes, bytes]]:
         """Yield the names and good bytes of those damaged blocks that the parity restores.

@@ -25,6 +25,7 @@ __all__ = [
     "FileDisk",
     "MappedFile",
     "make_directories",
+    "release_pages",
     "sync",
     "sync_directory",
 ]
@@ -197,6 +198,12 @@ class _Mapping:
                 break
             data += more
         return data
+
+
+def release_pages(file: MappedFile) -> None:
+    """Take a file's pages out of this process. A read takes them from the page cache again."""
+    if isinstance(mapping := file.view.obj, mmap.mmap):
+        mapping.madvise(mmap.MADV_DONTNEED)
 
 
 class FileDisk:

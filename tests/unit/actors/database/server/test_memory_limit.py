@@ -275,6 +275,17 @@ def test_freed_memory_is_returned_before_anybody_is_stopped() -> None:
     assert cluster.ask(Autocommit, sorted_rows(50_000), rows=1).status is Status.MORE
 
 
+@pytest.mark.parametrize(("freed_mib", "kept_mib"), [(20, 20), (40, 0)])
+def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib: int) -> None:
+    cluster = limited_cluster()
+    memory = cluster.leader().memory
+    memory.has_program = True
+    cluster.pass_time(2.0)
+    memory.freed_mib = freed_mib
+    cluster.pass_time(2.0)
+    assert memory.freed_mib == kept_mib
+
+
 @pytest.mark.parametrize(("freed_mib", "kept_mib"), [(2, 2), (5, 0)])
 def test_freed_pages_stay_during_work_while_memory_is_ample(freed_mib: int, kept_mib: int) -> None:
     cluster = limited_cluster()
