@@ -30,7 +30,7 @@ def autocommit_ignores_locks(patch: Patch) -> None:
 
 def proposed_writes_not_awaited(patch: Patch) -> None:
     """a statement is answered while a write of its entities is being replicated"""
-    patch.setattr(Writer, "_defer", lambda _, task: task())
+    patch.setattr(Writer, "defer", lambda _, task: task())
 
 
 def deadlocks_not_found(patch: Patch) -> None:

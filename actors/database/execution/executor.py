@@ -88,6 +88,7 @@ class Executor:
         send: takes replies to a gateway.
         run_short: queues a task in the short lane (``scheduler.py``).
         new_engine: makes an engine, anew whenever users have registered functions.
+        after_pending, admit: ask the state machine, for ``Refresher`` and ``MemoryPool``.
     """
 
     databases: Databases  # ``set_functions`` sets it
@@ -101,6 +102,9 @@ class Executor:
         run_short: Callable[[Task], None],
         settings: QuerySettings = DEFAULT_QUERIES,
         new_engine: NewEngine = Engine,
+        *,
+        after_pending: Callable[[Task], None] = lambda task: task(),
+        admit: Callable[[int], None] = lambda _: None,
     ) -> None:
         self.runtime = runtime
         self.settings = settings
@@ -109,10 +113,14 @@ class Executor:
         self.query_log = QueryLog(settings.slow_seconds, runtime.log_query, self.guard.name)
         self.transactions = OpenTransactions(send)
         self.memory = MemoryPool(
-            runtime.process_memory, runtime.clock, self.transactions, settings.server_bytes_max
+            runtime.process_memory,
+            runtime.clock,
+            self.transactions,
+            settings.server_bytes_max,
+            admit,
         )
         self.scheduler = Scheduler(run_short, runtime, self.reply_all)
-        self.refresher = Refresher(self._start)
+        self.refresher = Refresher(self._start, after_pending)
         self.names_version = 0  # rises with each change of databases or users
         self._directory: Directory | None = None
         self._send = send

@@ -184,6 +184,7 @@ class MemoryPool:
         clock: Callable[[], float],
         transactions: OpenTransactions,
         limit_bytes: int = 0,
+        admit: Callable[[int], None] = lambda _: None,
     ) -> None:
         self._process = process
         self._clock = clock
@@ -194,10 +195,8 @@ class MemoryPool:
         self.stopped = 0  # transactions, for lack of memory
         self.readers_bytes = 0  # that reader processes hold for this server's queries
         self.log_bytes = 0  # that the state machine has applied
-        # The state machine's ``RoomWatch`` sets these two: whether even a small write needs to ask,
-        # and what refuses so many more bytes of data.
-        self.refusing = False
-        self.admit: Callable[[int], None] = lambda _: None
+        self.refusing = False  # even a small write needs to ask; ``RoomWatch`` says so
+        self.admit = admit  # refuses so many more bytes of data
         self._mutex = threading.Lock()
         self._loans: WeakSet[Loan] = WeakSet()
         self._trim = _Chore(self._return_pages, clock)

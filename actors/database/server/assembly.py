@@ -381,6 +381,8 @@ class Assembly(Keeper):
             mailbox.statements.submit,
             settings.queries,
             around.new_engine,
+            after_pending=lambda task: self.submit(partial(self.machine.writer.defer, task)),
+            admit=lambda size: self.machine.room.check_growth(size),
         )
         self._share_machine()
         watch = DigestWatch(

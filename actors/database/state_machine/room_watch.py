@@ -133,7 +133,6 @@ class RoomWatch:
         self._troubled = False  # the log has said that memory is short
         self._admitted: list[tuple[int, int, float]] = []  # large writes: index, bytes, when
         self.disk_refusal = ""  # why this leader takes no writes that add data
-        pool.admit = self.check_growth
 
     # ----------------------------------------------------------------- reports
 

@@ -67,6 +67,8 @@ class OneMachine:
             lambda _, batch: self.replies.extend(batch),
             self._run_short,
             new_engine=new_engine,
+            after_pending=lambda task: self.submit(lambda: self.machine.writer.defer(task)),
+            admit=lambda size: self.machine.room.check_growth(size),
         )
         self._start(Replica())
 

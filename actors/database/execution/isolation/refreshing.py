@@ -51,13 +51,14 @@ class Refresher:
 
     Args:
         restart: begins a transaction anew on the newest view.
+        after_pending: calls a task when the writes executed by now are committed, or undone.
     """
 
-    # Calls a task when the writes that are executed by now have been committed, or undone.
-    after_pending: Callable[[Task], None]
-
-    def __init__(self, restart: Callable[[OpenTransaction], object]) -> None:
+    def __init__(
+        self, restart: Callable[[OpenTransaction], object], after_pending: Callable[[Task], None]
+    ) -> None:
         self._restart = restart
+        self._after_pending = after_pending
 
     def advance(
         self, context: RequestContext, recording: Recording, resume: Task, short: bool
@@ -78,7 +79,7 @@ class Refresher:
         if not write.has_waited and (write.must_move or _is_overtaken(transaction, write, newest)):
             write.has_waited = True
             transaction.on(Event.WAIT)
-            self.after_pending(resume)
+            self._after_pending(resume)
             return Next.WAIT
         if newest.version <= view.version:
             return Next.ANSWER  # the other write was undone

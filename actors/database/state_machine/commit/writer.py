@@ -19,7 +19,6 @@ from __future__ import annotations
 import threading
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Sequence
-from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
@@ -83,7 +82,6 @@ class Writer:
         self._staging = Staging()
         self._others_at = -inf  # when a batch without a long write was last proposed
         self._after: deque[tuple[int, Task]] = deque()  # each waits for the proposal of a version
-        executor.refresher.after_pending = lambda task: host.submit(partial(self._defer, task))
 
     # ----------------------------------------------------------------- the queue
 
@@ -119,7 +117,8 @@ class Writer:
     def _resubmit(self, context: RequestContext) -> None:
         self.submit([context], admitted=True)
 
-    def _defer(self, task: Task) -> None:
+    def defer(self, task: Task) -> None:
+        """Call a task when the writes that are executed by now have been committed, or undone."""
         self._after.append((self._replica.version, task))
 
     def turn(self) -> float:
