@@ -66,6 +66,7 @@ __all__ = [
     "OLDEST",
     "OLDEST_PEER",
     "PACKED_WRITE_SETS",
+    "READER_TRANSACTIONS",
     "READS_IN_PARTS",
     "REPAIR",
     "STANDBY_REPORTS",
@@ -122,6 +123,8 @@ KEPT_TRIGGER_RUNS = 6
 MEMGRAPH_PRIVILEGES = 6
 # From here on servers run parts of one another's reads (``parts/``).
 READS_IN_PARTS = 6
+# From here on gateways ask readers, and a transaction may move from a reader to the leader.
+READER_TRANSACTIONS = 6
 
 
 def require(needed: int, in_force: int, what: str) -> None:

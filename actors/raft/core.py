@@ -15,6 +15,7 @@ write that was never handed out: carrying on would risk the data.
 from __future__ import annotations
 
 from collections.abc import Callable
+from math import inf
 from typing import Any
 
 from rayft.actors.raft import (
@@ -240,6 +241,14 @@ class RaftCore:
         if self._state.config.alone and not self._state.other_voters:  # nobody else can lead
             return commit_index if commit_index >= leadership.lease_start else -1
         return commit_index if lease.holds(leadership, now_ms, commit_index) else -1
+
+    @property
+    def lease_until_ms(self) -> float:
+        """Until when ``leased_index`` is the present commit index, unless a later step ends it."""
+        state, leadership = self._state, self._state.leadership
+        if leadership is None or state.log.commit_index < leadership.lease_start:
+            return 0
+        return inf if state.config.alone and not state.other_voters else leadership.lease_until_ms
 
     @property
     def applied_index(self) -> int:

@@ -21,7 +21,6 @@ REGISTER = """
 import os, time, rayft
 
 def process():
-    time.sleep(0.01)  # a cheap statement would stay on the server
     return os.getpid()
 
 def crash():

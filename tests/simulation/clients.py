@@ -23,6 +23,7 @@ from tests.simulation.branching import Branching
 from tests.simulation.gateway import GatewayLost, SimulatedGateway, rows_of
 from tests.simulation.operator import operate
 from tests.simulation.recalling import Recalling
+from tests.simulation.revoking import Revoking
 from tests.simulation.tenants import Tenants
 from tests.simulation.world import US, SimulationFailure
 
@@ -108,6 +109,7 @@ class Clients:
         self.tenants = Tenants(world)
         self.branching = Branching(world)
         self.recalling = Recalling(world)
+        self.revoking = Revoking(world)
 
     # ----------------------------------------------------------------- life
 
@@ -122,6 +124,8 @@ class Clients:
         for number in range(TENANTS if self.world.swarm.branches else 0):
             self._spawn(f"brancher {number}", self.branching.work(changes=number == 0))
             self._spawn(f"recaller {number}", self.recalling.work(changes=number == 0))
+        if self.world.swarm.readers:
+            self._spawn("revoker", self.revoking.work())
 
     def finish(self) -> None:
         """No more new operations."""

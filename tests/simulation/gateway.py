@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +22,7 @@ from rayft.actors.database.rpc.codec import decode_replies
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.bolt.packer import Packer
 from tests.simulation.channels import SimulatedChannel
+from tests.simulation.readers import ReaderLine
 
 if TYPE_CHECKING:
     from tests.simulation.process import Process
@@ -50,6 +51,7 @@ class SimulatedGateway:
             replication_timeout_s=world.swarm.replication_timeout_ms / 1000,
             queries=QuerySettings(isolation_level=level),
             key=self.key,
+            connect=self._connect,
         )
         self._services = Services(self.router, Authenticator(self.router))
         self._numbers = itertools.count(1)
@@ -79,7 +81,7 @@ class SimulatedGateway:
         # What was asked before is taken for lost, so its numbers count no more.
         stream = next(self._streams)
         self._channels[process] = SimulatedChannel(self.world, self.home, self.key, process, stream)
-        self._soon(self._meet, introduction)
+        self.soon(self._meet, introduction)
 
     def _meet(self, server: Introduction) -> None:
         if self.router.meet(server) and server.server_id == self.home and self.world.swarm.stalls:
@@ -91,20 +93,25 @@ class SimulatedGateway:
         """The server's process is noticed to be dead, or the connection to it broke."""
         introduction = self._met.get(process)
         if introduction is not None:
-            self._soon(self.router.lose, introduction)
+            self.soon(self.router.lose, introduction)
 
     def deliver(self, data: bytes) -> None:
-        self._soon(self.router.on_replies, decode_replies(data))
+        self.soon(self.router.on_replies, decode_replies(data))
 
     def announce(self, server_id: int, term: int, leader: int, role: int) -> None:
-        self._soon(self.router.on_announcement, server_id, term, leader, role)
+        self.soon(self.router.on_announcement, server_id, term, leader, role)
 
     def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
-        self._soon(self.router.view.on_readers, term, readers)
+        self.soon(self.router.view.on_readers, term, readers)
 
-    def _soon(self, call: Any, *arguments: Any) -> None:
+    def soon(self, call: Any, *arguments: Any) -> None:
         if self.alive:
             self.world.loop.call_soon(call, *arguments)
+
+    def _connect(
+        self, server: Introduction, endpoints: tuple[str, ...], ended: Callable[[], None]
+    ) -> ReaderLine:
+        return ReaderLine(self, server.handle, endpoints, ended)
 
     def _send(self, server: Introduction, data: bytes) -> None:
         if self.alive:
@@ -141,6 +148,8 @@ class SimulatedGateway:
 
     def kill(self) -> None:
         self.alive = False
+        for reader in self.router.delivery.readers.values():
+            reader.channel.close()
         if self._vouching is not None:
             self._vouching.cancel()
         for client in (*self._idle, *self._in_use):

@@ -63,7 +63,7 @@ from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_fork import WriteFork
 from rayft.graph.storage.write_set import DeleteRelationships
 from rayft.graph.storage.writes import apply
-from tests.simulation import lock_mutations
+from tests.simulation import lock_mutations, reader_mutations
 from tests.simulation.process import Process
 from tests.simulation.simulation import (
     Result,
@@ -73,6 +73,7 @@ from tests.simulation.simulation import (
     run_with_damage,
     run_with_databases,
     run_with_meetings,
+    run_with_readers,
     run_with_stalls,
     run_with_witness,
 )
@@ -838,6 +839,10 @@ _ALL = (
     *(
         Mutation(patch, str(patch.__doc__), "locks with read refreshing", run=run_with_meetings)
         for patch in lock_mutations.PATCHES
+    ),
+    *(
+        Mutation(patch, str(patch.__doc__), "any replica that serves reads", run=run_with_readers)
+        for patch in reader_mutations.PATCHES
     ),
 )
 

@@ -35,7 +35,7 @@ from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
 from rayft.graph.engine import Engine
 from tests.simulation.disk import PowerCut, Trap
-from tests.simulation.readers import SimulatedReader
+from tests.simulation.readers import SimulatedLauncher
 from tests.simulation.world import US, SimulationFailure
 
 if TYPE_CHECKING:
@@ -138,6 +138,7 @@ class Process:
         self._beat = Beat(0, 0, 0, 0)
         self.parked: list[Callable[[], None]] = []
         self.links = _Links(self)
+        self.launcher = SimulatedLauncher(self)
         self.mailbox = _Mailbox(self)
         self._loop_awake = False
         self._timer_round = 0
@@ -223,7 +224,7 @@ class Process:
                 random.randint(0, 20 * swarm.disk_us), partial(self._run_spawned, name, task)
             ),
             new_engine=partial(_engine, self.host.id),
-            new_reader=partial(SimulatedReader, self),
+            reader_launcher=self.launcher,
             core={
                 "append_entries_max": swarm.append_entries_max,
                 "append_bytes_max": swarm.append_bytes_max,

@@ -1,116 +1,197 @@
-"""A simulated server's reader: the real ``Reader``, with a socket and threads made of virtual time.
+"""A simulated server's readers: the real ``Reader``, with sockets and threads made of virtual time.
 
-Messages keep their order. Now and then a reader is killed, or its worker is slow for a while. It
-is paused and ends with its server.
+Messages keep their order. A reader goes on while its server is paused, and ends with it. Now and
+then it is killed, or its lane is slow for a while. Some servers have no board.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.execution.runtime import Runtime
-from rayft.actors.database.readers.messages import Answer, decode_for_server
+from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.rpc.codec import decode_requests, encode_replies
+from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
 from tests.simulation.world import US
 
 if TYPE_CHECKING:
+    from tests.simulation.gateway import SimulatedGateway
     from tests.simulation.process import Process
+    from tests.simulation.simulation import World
 
-__all__ = ["SimulatedReader"]
+__all__ = ["ReaderLine", "SimulatedLauncher"]
 
-SLOW_TURNS = 0.02
-LIFE_US_MAX = 4 * US
+SLOW_TURNS = 0.005
+WITHOUT_BOARD = 0.1
+LIFE_US_MAX = 6 * US
+
+Action = Callable[[], None]
+
+
+class _Queue:
+    """Actions that happen in their order, each after a delay."""
+
+    def __init__(self, world: World, run: Callable[[Action], None]) -> None:
+        self._world = world
+        self._run = run
+        self._actions: deque[Action] = deque()
+
+    def put(self, action: Action) -> None:
+        self._actions.append(action)
+        delay_us = self._world.random.randint(0, self._world.swarm.task_us)
+        self._world.scheduler.after(delay_us, lambda: self._run(self._next))
+
+    def _next(self) -> None:
+        self._actions.popleft()()
+
+
+class SimulatedLauncher:
+    """The ``ReaderLauncher`` of one life of a server."""
+
+    def __init__(self, process: Process) -> None:
+        self._process = process
+        self._has_board: bool | None = None
+        self.readers: dict[tuple[str, ...], SimulatedReader] = {}
+
+    def new_board(self) -> Board | None:
+        if self._has_board is None:
+            self._has_board = self._process.random.random() > WITHOUT_BOARD
+        return Board(bytearray(BOARD_BYTES)) if self._has_board else None
+
+    def start(
+        self, board: Board | None, receive: Callable[[bytes], None], ended: Action
+    ) -> _ReaderProcess:
+        endpoints = (f"reader {len(self.readers)}",)
+        reader = SimulatedReader(self._process, endpoints, board, receive, ended)
+        self.readers[endpoints] = reader
+        return _ReaderProcess(reader)
+
+
+class _ReaderProcess:
+    def __init__(self, reader: SimulatedReader) -> None:
+        self.send, self.stop = reader.receive, reader.stop
 
 
 class SimulatedReader:
-    """One life of a reader. It is a ``ReaderProcess``."""
+    """One life of a reader. It is that reader's ``ReaderLinks``."""
 
     def __init__(
-        self, process: Process, receive: Callable[[bytes], None], ended: Callable[[], None]
+        self,
+        process: Process,
+        endpoints: tuple[str, ...],
+        board: Board | None,
+        receive: Callable[[bytes], None],
+        ended: Action,
     ) -> None:
-        self._process = process
-        self._receive = receive
-        self._ended = ended
-        self._alive = True
-        self._inbound: deque[bytes] = deque()
-        self._outbound: deque[bytes | None] = deque()  # None: the end
-        self._tasks: deque[Callable[[], None]] = deque()
-        self._turn_at_us = 0  # of the worker's next turn without a task
+        self.endpoints = endpoints
+        self.alive = True
+        self.lines: dict[int, ReaderLine] = {}
+        self._process, self._world = process, process.world
+        self._to_server, self._ended = receive, ended
+        self.inbound = _Queue(self._world, self._run)
+        self._outbound = _Queue(self._world, process.run)
+        self._tasks: deque[Action] = deque()
+        self._step_at_us = 0  # of the lane's next step without a task
         runtime = Runtime(
-            run_reads=lambda task: self._after(process.world.swarm.think_us, task),
+            run_reads=lambda task: self._after(self._world.swarm.think_us, task),
             clock=process.host.clock.seconds,
             now=process.assembly.executor.runtime.now,
             rng=Random(process.random.getrandbits(64)),
         )
         settings = process.assembly.settings.queries
-        self._reader = Reader(
-            process.host.disk, settings, runtime, self._answer, self._new_worker, Engine
-        )
+        self.reader = Reader(process.host.disk, board, settings, runtime, self, Engine)
         self._after(LIFE_US_MAX, self._die_in_storm)
 
-    def send(self, data: bytes) -> None:
-        self._inbound.append(data)
-        self._after(0, lambda: self._reader.receive(self._inbound.popleft()))
+    def receive(self, data: bytes) -> None:
+        self.inbound.put(partial(self.reader.receive, data))
 
     def stop(self) -> None:
-        self._alive = False
+        self.alive = False
+        for line in self.lines.values():
+            line.end()
 
-    def submit(self, task: Callable[[], None]) -> None:
-        """Queue a task of the reader's worker."""
-        world = self._process.world
-        is_slow = not world.network.calm and world.random.random() < SLOW_TURNS
+    def submit(self, task: Action) -> None:
+        is_slow = not self._world.network.calm and self._world.random.random() < SLOW_TURNS
+        if not self._tasks:
+            self._after(US // 2 if is_slow else 0, self._step)
         self._tasks.append(task)
-        self._after(US if is_slow else 0, self._turn)
 
-    def _new_worker(self, after_batch: Callable[[], float]) -> SimulatedReader:
-        self._after_batch = after_batch
-        return self
+    def send(self, data: bytes) -> None:
+        self._outbound.put(partial(self._to_server, data))
 
-    def _turn(self) -> None:
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
+        for reply in replies:
+            has_moved = reply.status is Status.DECLINED and reply.body
+            outcome = "moved" if has_moved else reply.status.name.lower()
+            self._world.trace.count[f"readers: {outcome}"] += 1
+        if line := self.lines.get(gateway):
+            line.deliver(encode_replies(replies))
+
+    def _step(self) -> None:
         while self._tasks:
             self._tasks.popleft()()
-        wait_us, now_us = int(self._after_batch() * US), self._process.world.scheduler.now_us
-        if wait_us and self._turn_at_us <= now_us:
-            self._turn_at_us = now_us + wait_us
-            self._process.after(wait_us + 1, partial(self._run, self._turn))
+        wait_us, scheduler = int(self.reader.finish() * US), self._world.scheduler
+        if wait_us and self._step_at_us <= scheduler.now_us:
+            self._step_at_us = scheduler.now_us + wait_us
+            scheduler.after(wait_us + 1, partial(self._run, self._step))
 
-    def _after(self, delay_us_max: int, action: Callable[[], None]) -> None:
-        process = self._process
-        delay_us = process.random.randint(0, delay_us_max + process.world.swarm.task_us)
-        process.after(delay_us, partial(self._run, action))
+    def _after(self, delay_us_max: int, action: Action) -> None:
+        world = self._world
+        delay_us = world.random.randint(0, delay_us_max + world.swarm.task_us)
+        world.scheduler.after(delay_us, partial(self._run, action))
 
-    def _run(self, action: Callable[[], None]) -> None:
+    def _run(self, action: Action) -> None:
+        if self.alive and not self._process.alive:
+            self.stop()
         try:
-            if self._alive:
+            if self.alive:
                 action()
         except (OSError, DiskFailure, CorruptionError):
             self._die("readers: failed on their disk")
 
     def _die_in_storm(self) -> None:
-        if not self._process.world.network.calm:
+        if not self._world.network.calm:
             self._die("readers: killed")
 
     def _die(self, why: str) -> None:
-        self._process.world.trace.count[why] += 1
-        self._answer(None)
-        self._alive = False
+        self._world.trace.count[why] += 1
+        self._outbound.put(self._ended)
+        self.stop()
 
-    def _answer(self, data: bytes | None) -> None:
-        process = self._process
-        self._outbound.append(data)
-        process.after(process.random.randint(0, process.world.swarm.task_us), self._deliver)
 
-    def _deliver(self) -> None:
-        if (data := self._outbound.popleft()) is None:
-            self._ended()
-            return
-        if isinstance(message := decode_for_server(data), Answer):
-            self._process.world.trace.count[f"readers: {message.reply.status.name.lower()}"] += 1
-        self._receive(data)
+class ReaderLine:
+    """A gateway's connection to a reader. It is a ``ReaderChannel``."""
+
+    def __init__(
+        self, gateway: SimulatedGateway, server: Process, endpoints: tuple[str, ...], ended: Action
+    ) -> None:
+        self.connected = True
+        self._gateway, self._ended = gateway, ended
+        self._reader = server.launcher.readers[endpoints]
+        self._replies = _Queue(gateway.world, lambda action: action())
+        self._reader.lines[gateway.key] = self
+        if not self._reader.alive:
+            self.end()
+
+    def send(self, message: bytes) -> None:
+        reader = self._reader
+        submit = partial(reader.reader.submit, self._gateway.key, decode_requests(message))
+        reader.inbound.put(partial(reader.submit, submit))
+
+    def close(self) -> None:
+        reader, self.connected = self._reader, False
+        reader.inbound.put(partial(reader.submit, partial(reader.reader.forget, self._gateway.key)))
+
+    def deliver(self, data: bytes) -> None:
+        self._replies.put(lambda: self.connected and self._gateway.deliver(data))
+
+    def end(self) -> None:
+        self._replies.put(partial(self._gateway.soon, self._ended))

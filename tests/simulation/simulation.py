@@ -23,7 +23,7 @@ from typing import Any
 import structlog
 
 from rayft.actors.base import formats, limits
-from rayft.actors.database.readers import handover, reader
+from rayft.actors.database.readers import board, following, reader
 from rayft.actors.database.server import scrubber
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.storage import block_table, merging
@@ -329,8 +329,9 @@ def _tuned(swarm: Swarm) -> Any:
         (block_table, "REPEATED_ROWS_MIN", 100),
         (apply, "CHANGES_MIN", 2),
         (regrouped, "_ROWS_MIN", 2),
-        (handover, "CHEAP_SECONDS", 0.0),
-        (reader, "LAG_SECONDS", 0.005),
+        (board, "ENTRY_BYTES_MAX", 300),
+        (following, "WAIT_SECONDS_MAX", 0.1),
+        (reader, "HELD_SECONDS", 0.005),
         (merging, "SMALL_FILES_MAX", 3),
         (merging, "LIVE_PART_MIN", 0.1),  # or the few cold blocks would move each time
         (scrubber, "FIRST_SECONDS", 0.6),
@@ -410,7 +411,7 @@ def run_with_checkpoints(seed: int) -> Result:
 
 
 def run_with_readers(seed: int) -> Result:
-    """Run a seed with servers that hand their reads to readers."""
+    """Run a seed with readers, which gateways ask directly."""
     return run_seed(seed, Options(swarm=Swarm.with_readers(seed)))
 
 

@@ -191,9 +191,11 @@ class Swarm:
 
     @classmethod
     def with_readers(cls, seed: int) -> Swarm:
-        """With a reader for each server, many checkpoints, and for every other seed branches."""
+        """With readers, many checkpoints and isolated leaders; with branches or with meetings."""
         swarm = cls.with_branches(seed) if seed % 2 else cls.with_checkpoints(seed)
-        return replace(swarm, readers=1)
+        faults = tuple(dict.fromkeys((*swarm.faults, "isolated leader")))
+        readers, meetings = 1 + seed // 2 % 2, seed % 2 == 0
+        return replace(swarm, faults=faults, gateways=2, readers=readers, meetings=meetings)
 
     @classmethod
     def with_meetings(cls, seed: int) -> Swarm:

@@ -38,6 +38,7 @@ __all__ = [
     "RequestContext",
     "Unanswered",
     "client_metadata",
+    "is_own_key",
 ]
 
 Kind = TypeVar("Kind", bound=Request)
@@ -86,14 +87,14 @@ class OpenTransaction(Struct, eq=False):
     parameters_loan: object = None  # of the memory that its last large request takes
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
     began: Moment | None = None  # its time of day, once it has started on a view
-    # Is called when it is aborted or closed, while a reader has a part in it (``readers/``).
-    on_end: Callable[[OpenTransaction], None] | None = None
     mutex: RLock = field(default_factory=RLock)  # held while a statement runs
 
     @property
     def name(self) -> str:
         """The transaction id that clients see."""
-        return transaction_name(self.gateway, self.request.id)
+        return transaction_name(
+            self.gateway, getattr(self.request, "first_id", 0) or self.request.id
+        )
 
     @property
     def idle_since(self) -> float:
@@ -112,7 +113,7 @@ class OpenTransaction(Struct, eq=False):
         work, key = self.work, self.idempotency_key
         if work is None or not work.write_set.empty:
             return True
-        return bool(key) and not _GENERATED_KEY.fullmatch(key)
+        return is_own_key(key)
 
     def on(self, event: Event, reason: Reason | None = None) -> Stage | None:
         """Move as ``stages.py`` says. Returns the stage that is left; None if it is too late."""
@@ -189,6 +190,11 @@ class RequestContext(Struct, eq=False):
     def reply(self, status: Status = Status.DONE, index: int = 0, body: bytes = b"") -> Reply:
         """Make a reply to this request."""
         return Reply(self.request.id, status, index, body=body)
+
+
+def is_own_key(idempotency_key: bytes) -> bool:
+    """Whether a program has chosen a key, whose transaction must then pass the log."""
+    return bool(idempotency_key) and not _GENERATED_KEY.fullmatch(idempotency_key)
 
 
 def client_metadata(packed: bytes) -> dict[str, Any]:

@@ -21,6 +21,7 @@ from __future__ import annotations
 
 import hashlib
 from bisect import bisect
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property, partial
@@ -430,6 +431,8 @@ class Database:
 
     def set_view(self, root: Root, version: int, index: int, term: int) -> None:
         """Make a version that this leader has produced the committed view, as of ``index``."""
+        if (replaced := self._databases.replaced_views) is not None and self.leader_view:
+            replaced.append((self, self.leader_view, index))
         self._view, self.view_version = root, version
         self.leader_view = View(root, index, term, version, self.ids)
 
@@ -485,6 +488,8 @@ class Databases:
         self.suspended: set[int] = set()
         self.damage_error = damage_error  # for a suspended one, by its number
         self.restored_count = 0
+        # Each with the log index of the next one, while a leader keeps them (``kept_views.py``).
+        self.replaced_views: deque[tuple[Database, View, int]] | None = None
         self.open: dict[Database, None] = {}  # an ordered set
         self.branched: dict[Database, None] = {}  # likewise, those that have had branches
         self.backlogged: dict[Database, None] = {}  # likewise, where triggers may have a backlog

@@ -1,9 +1,8 @@
 """Runs the statements of transactions, and sends the replies. It knows nothing of Raft.
 
 A transaction reads one view of its database. Its writes stay its own until COMMIT hands them to the
-state machine's writer. Every statement takes the same way (``_run``): it is tried in the short
-lane, and moves to a query thread if the engine finds that it is not small. A server that may have
-reader actors offers it to those first (``hand_over``).
+state machine's writer. Every statement takes the same way (``run_here``): it is tried in the short
+lane, and moves to a query thread if the engine finds that it is not small.
 
 A statement that has written is answered when it has the locks on that, and may have to run again on
 a newer view (``isolation/refreshing.py``).
@@ -45,7 +44,7 @@ from rayft.actors.database.execution.open_transactions import OpenTransactions
 from rayft.actors.database.execution.projections import caller_of, check_catalog_access
 from rayft.actors.database.execution.query_log import QueryLog
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
-from rayft.actors.database.execution.results import Cursor, ReaderCursor, whole_reply
+from rayft.actors.database.execution.results import Cursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Replies, Scheduler
 from rayft.actors.database.execution.stages import Event, Stage
@@ -92,8 +91,6 @@ class Executor:
     """
 
     databases: Databases  # ``set_functions`` sets it
-    # Has a reader actor run a request as of a log index, or else calls the task (``readers/``).
-    hand_over: Callable[[RequestContext, int, Task], None] | None = None
 
     def __init__(
         self,
@@ -247,37 +244,15 @@ class Executor:
     def _run_short(self, context: RequestContext) -> Reply | None:
         request = context.request
         if request.size <= limits.SHORT_REQUEST_BYTES_MAX:
-            reply = self._run(context, short=True)
+            reply = self.run_here(context, short=True)
             if reply is None or reply.status is not Status.DECLINED:
                 return reply
         if type(request) is Begin and request.only_if_small:
             return context.reply(Status.DECLINED)
-        if self.hand_over is None or context.unanswered is not None:
-            self.scheduler.long(self._run, context)
-        elif request.size <= limits.SHORT_REQUEST_BYTES_MAX:
-            self._offer(context)
-        else:
-            self.scheduler.long(self._run_large, context)
+        self.scheduler.long(self.run_here, context)
         return None
 
-    def _run_large(self, context: RequestContext) -> Reply | None:
-        """Try a large request as a small statement, in a query thread, and then offer it."""
-        reply = self._run(context, short=True)
-        if reply is None or reply.status is not Status.DECLINED:
-            return reply
-        self._offer(context)
-        return None
-
-    def _offer(self, context: RequestContext) -> None:
-        view = None if context.transaction is None else context.transaction.view
-        assert self.hand_over is not None and view is not None, "the statement was tried"
-        self.hand_over(context, view.index, partial(self.scheduler.long, self._run, context))
-
-    def run_here(self, context: RequestContext) -> Reply | None:
-        """Run a statement in the calling query thread, and return its reply, as a ``Step``."""
-        return self._run(context)
-
-    def _run(self, context: RequestContext, *, short: bool = False) -> Reply | None:
+    def run_here(self, context: RequestContext, *, short: bool = False) -> Reply | None:
         """Run a statement and return its reply, or None if it waits.
 
         With ``short``, the reply is DECLINED if the statement is not small.
@@ -507,11 +482,8 @@ class Executor:
         reply.committed = reply.status is not Status.DONE
         return reply
 
-    def pull(self, context: RequestContext, cursor: Cursor | ReaderCursor) -> None:
+    def pull(self, context: RequestContext, cursor: Cursor) -> None:
         """Schedule the reply to a Pull or Discard request on an open cursor."""
-        if isinstance(cursor, ReaderCursor):
-            cursor.pull(context)
-            return
         at_hand = cursor.result.held is not None or type(context.request) is Discard
         lane = self.scheduler.short if at_hand else self.scheduler.long
         lane(partial(self._pull, cursor), context)

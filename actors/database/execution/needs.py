@@ -55,6 +55,7 @@ OPERATIONS: Final[Mapping[type[Request], Need]] = {
     requests.Outcome: OpenTo.GATEWAY,
     requests.Cancel: OpenTo.GATEWAY,
     requests.Vouch: OpenTo.GATEWAY,
+    requests.WatchReaders: OpenTo.GATEWAY,
     requests.Unknown: OpenTo.GATEWAY,  # nothing comes of it
     requests.Identify: OpenTo.GATEWAY,
     requests.ShowLanguage: OpenTo.USER,

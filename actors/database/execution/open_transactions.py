@@ -20,7 +20,7 @@ from rayft.actors.database.execution.failures import (
     timed_out,
     transaction_gone,
 )
-from rayft.actors.database.execution.results import Cursor, ReaderCursor
+from rayft.actors.database.execution.results import Cursor
 from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin
@@ -43,7 +43,7 @@ class OpenTransactions:
         self._send = send
         self._mutex = threading.Lock()
         self._open: dict[tuple[int, int], OpenTransaction] = {}
-        self._cursors: dict[tuple[int, int], Cursor | ReaderCursor] = {}
+        self._cursors: dict[tuple[int, int], Cursor] = {}
         # Why the last transactions and cursors were closed whose time was up, or that were evicted.
         self._reasons: deque[tuple[tuple[int, int], Reason]] = deque(maxlen=limits.TRANSACTIONS_MAX)
 
@@ -113,7 +113,7 @@ class OpenTransactions:
 
     # ----------------------------------------------------------------- cursors
 
-    def add_cursor(self, cursor: Cursor | ReaderCursor) -> None:
+    def add_cursor(self, cursor: Cursor) -> None:
         """Keep a cursor until its transaction closes. Raises ``GraphError`` at the cursor limit."""
         transaction = cursor.transaction
         with self._mutex:
@@ -126,7 +126,7 @@ class OpenTransactions:
                 self._cursors[transaction.gateway, cursor.id] = cursor
                 transaction.cursors.add(cursor.id)
 
-    def cursor(self, gateway: int, identity: int) -> Cursor | ReaderCursor:
+    def cursor(self, gateway: int, identity: int) -> Cursor:
         """Look up an open cursor. Raises ``GraphError`` if there is none."""
         cursor = self._cursors.get((gateway, identity))
         if cursor is None:
@@ -139,7 +139,7 @@ class OpenTransactions:
             )
         return cursor
 
-    def remove_cursor(self, cursor: Cursor | ReaderCursor) -> None:
+    def remove_cursor(self, cursor: Cursor) -> None:
         with self._mutex:
             self._cursors.pop((cursor.transaction.gateway, cursor.id), None)
             cursor.transaction.cursors.discard(cursor.id)
@@ -156,8 +156,6 @@ class OpenTransactions:
         transaction.database.locks.release(transaction)
         if before is Stage.UNWRITTEN:
             self._send(transaction.gateway, [Reply(transaction.request.id, Status.ABORTED)])
-        if (on_end := transaction.on_end) is not None:
-            on_end(transaction)
 
     def evict(self, transaction: OpenTransaction, reason: Reason) -> None:
         """Abort a transaction, and release what it holds before its client's next request."""
@@ -183,8 +181,6 @@ class OpenTransactions:
         # Their limits refer to the transaction, and a cycle would keep the root for longer.
         transaction.work = transaction.recording = transaction.parameters_loan = None
         transaction.database.locks.release(transaction)
-        if (on_end := transaction.on_end) is not None:
-            on_end(transaction)
 
     def close_clients(self, gateway: int, connection: int | None = None) -> None:
         """Close the transactions of a connection that is gone, or those of a whole gateway."""

@@ -38,7 +38,7 @@ from rayft.graph.cypher.prepared import Shape
 from rayft.graph.cypher.syntax import Query
 from rayft.graph.storage.store import Root
 
-__all__ = ["LINES_PER_SECOND_MAX", "TEXTS_MAX", "QueryLog"]
+__all__ = ["LINES_PER_SECOND_MAX", "TEXTS_MAX", "QueryLog", "TextTotals"]
 
 # So many totals, each of one text in one database, fit into one reply. A tenth of them is dropped
 # to make room.
@@ -50,14 +50,16 @@ _DECAY: Final = 0.9
 LINES_PER_SECOND_MAX: Final = 50
 # A statement that runs this long may be scanning, and is worth the planning that advice takes.
 _EXAMINED_SECONDS: Final = 0.002
+# What a read takes of a processor beside its statement.
+_REQUEST_SECONDS: Final = 0.0001
 _PLAN_CHARS_MAX: Final = 2_000
 
 _STATEMENTS: Final = frozenset((Begin, Run, ReadPart))
 _DONE: Final = Status.DONE
 
 
-class _Entry(Totals, gc=False):
-    """The totals of one query text in one database, with details that only this server needs."""
+class TextTotals(Totals, gc=False):
+    """The totals of one query text in one database, with details that gateways do not get."""
 
     indexes: tuple[AdvisedIndex, ...] = ()
     plan_identity: int = 0  # of the plan that ``plan`` and ``indexes`` belong to
@@ -101,11 +103,14 @@ class QueryLog:
         write: Callable[[dict[str, Any]], None],
         user_name: Callable[[Request], str],
     ) -> None:
+        self.read_seconds = 0.0  # about what small reads have taken, by which readers are sized
         self._slow_seconds = slow_seconds
         self._write = write
         self._user_name = user_name
         self._lock = threading.Lock()
-        self._entries: dict[tuple[int, str], _Entry] = {}  # by the database's number and the text
+        self._entries: dict[
+            tuple[int, str], TextTotals
+        ] = {}  # by the database's number and the text
         # The statements that have a cursor, by gateway and cursor.
         self._unread: dict[tuple[int, int], _Call] = {}
         self._second_began = 0.0
@@ -116,6 +121,8 @@ class QueryLog:
         request, seconds = context.request, now - context.received
         if type(request) in _STATEMENTS and context.statement is not None:
             query = "" if context.bound is None else context.bound.query
+            if context.bound is not None and not context.bound.writes:
+                self.read_seconds += min(context.run_seconds, _EXAMINED_SECONDS) + _REQUEST_SECONDS
         elif type(request) is Commit:
             query = "COMMIT"
         else:
@@ -132,7 +139,7 @@ class QueryLog:
         elif reply.status in SUCCESSES or reply.status is Status.FAILED:  # others are sent again
             self._add(_Call(context, query), context, reply, now)
 
-    def totals_of(self, bound: Bound) -> _Entry | None:
+    def totals_of(self, bound: Bound) -> TextTotals | None:
         """A statement's totals, for whoever runs it without a request; None if it has none yet."""
         return self._entries.get((bound.record.number, bound.query))
 
@@ -174,6 +181,34 @@ class QueryLog:
             found.append({name: fields[name] for name in Totals.__struct_fields__})
         return found
 
+    def drain(self) -> tuple[float, list[tuple[int, TextTotals]]]:
+        """Return what was counted since the last call, and begin at 0. A reader reports it."""
+        with self._lock:
+            used = [(key, entry) for key, entry in self._entries.items() if entry.calls]
+            for key, entry in used:
+                self._entries[key] = TextTotals(
+                    entry.query,
+                    plan=entry.plan,
+                    indexes=entry.indexes,
+                    plan_identity=entry.plan_identity,
+                    weight=entry.weight + entry.seconds,
+                )
+            read_seconds, self.read_seconds = self.read_seconds, 0.0
+        return read_seconds, [(number, entry) for (number, _), entry in used]
+
+    def merge(self, read_seconds: float, totals: list[tuple[int, TextTotals]]) -> None:
+        """Add what a reader's log has returned from ``drain``."""
+        with self._lock:
+            self.read_seconds += read_seconds
+            for number, more in totals:
+                entry = self._entry(number, more.query)
+                for name in ("calls", "failures", "slow_calls", "rows", "seconds", "wait_seconds"):
+                    setattr(entry, name, getattr(entry, name) + getattr(more, name))
+                entry.max_seconds = max(entry.max_seconds, more.max_seconds)
+                entry.max_memory_bytes = max(entry.max_memory_bytes, more.max_memory_bytes)
+                if more.plan:
+                    entry.plan, entry.indexes, entry.plan_identity = more.plan, more.indexes, 0
+
     def reset(self) -> None:
         """Forget all totals."""
         with self._lock:
@@ -197,7 +232,7 @@ class QueryLog:
         context, query = call.context, call.query
         is_slow = call.seconds >= self._slow_seconds
         with self._lock:
-            entry = self._entry(context.database.record.number, query) if query else _Entry("")
+            entry = self._entry(context.database.record.number, query) if query else TextTotals("")
             entry.calls += 1
             entry.failures += bool(code)
             entry.slow_calls += is_slow
@@ -211,7 +246,7 @@ class QueryLog:
         if is_slow or code:
             self._log(call, entry, code)
 
-    def _entry(self, number: int, query: str) -> _Entry:
+    def _entry(self, number: int, query: str) -> TextTotals:
         entries, key = self._entries, (number, query)
         if key not in entries and len(entries) >= TEXTS_MAX:
             for entry in entries.values():
@@ -219,9 +254,9 @@ class QueryLog:
                 entry.weighed_seconds = entry.seconds
             for lightest in sorted(entries, key=lambda one: entries[one].weight)[:_DROPPED]:
                 del entries[lightest]
-        return entries.get(key) or entries.setdefault(key, _Entry(query))
+        return entries.get(key) or entries.setdefault(key, TextTotals(query))
 
-    def _log(self, call: _Call, entry: _Entry, code: str) -> None:
+    def _log(self, call: _Call, entry: TextTotals, code: str) -> None:
         context, transaction = call.context, call.context.transaction
         terminated = code == codes.TRANSACTION_TERMINATED
         outcome = "terminated" if terminated else "failed" if code else "slow"
@@ -230,7 +265,7 @@ class QueryLog:
         if count > LINES_PER_SECOND_MAX:
             return
         is_bound = context.bound_in != UNBOUND
-        began_with = context.request if transaction is None else transaction.request
+        name = transaction_name(context.gateway, context.request.id)
         self._write(
             {
                 "outcome": outcome,
@@ -239,7 +274,7 @@ class QueryLog:
                 "query_id": query_id(entry.query) if entry.query else None,
                 "user": self._user_name(context.request) or None,
                 "database": context.database.name if is_bound else context.request.database,
-                "transaction": transaction_name(context.gateway, began_with.id),
+                "transaction": name if transaction is None else transaction.name,
                 "time_ms": round(call.seconds * 1000, 3),
                 "wait_time_ms": round((call.seconds - call.run_seconds) * 1000, 3),
                 "rows": call.rows,
@@ -250,7 +285,7 @@ class QueryLog:
         )
 
 
-def _examine(entry: _Entry, shape: Shape, root: Root | None) -> None:
+def _examine(entry: TextTotals, shape: Shape, root: Root | None) -> None:
     """Store a statement's plan and index advice in its entry, once for each plan."""
     if root is None or not isinstance(shape.statement, Query):
         return

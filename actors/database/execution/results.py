@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import lru_cache
-from typing import Any, NamedTuple
+from typing import Any
 
 from msgspec import structs
 
 from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.isolation.sent_rows import SentRows
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
@@ -32,7 +32,7 @@ from rayft.graph.result import statistics_map
 from rayft.graph.storage.write_set import Counters
 from rayft.graph.values.vector import Vector
 
-__all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "ReaderCursor", "reply_without_rows", "whole_reply"]
+__all__ = ["ROWS_BEFORE_COLUMNS", "Cursor", "reply_without_rows", "whole_reply"]
 
 # Errors that a query meets at some row: the rows before it are results.
 _ROW_ERRORS = (CypherTypeError, CypherArgumentError)
@@ -189,14 +189,6 @@ class Cursor:
         self._given += rows
         self._by_columns = dialect.columns and self._given >= ROWS_BEFORE_COLUMNS
         return data
-
-
-class ReaderCursor(NamedTuple):
-    """A result that a reader has (``readers/``). ``pull`` passes a Pull or Discard on to it."""
-
-    id: int
-    transaction: OpenTransaction
-    pull: Callable[[RequestContext], None]
 
 
 def whole_reply(

@@ -11,6 +11,7 @@ import itertools
 import os
 import secrets
 import time
+from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -34,9 +35,8 @@ from rayft.actors.database.gateway.cluster.client import (
     metadata_of,
 )
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.cluster.server_channel import ServerChannel
+from rayft.actors.database.gateway.cluster.server_channel import ReaderSocket, ServerChannel
 from rayft.actors.database.gateway.cluster.termination import stop_retries
-from rayft.actors.database.gateway.cluster.view import Server
 from rayft.actors.database.gateway.cluster.vouching import vouch_for
 from rayft.actors.database.gateway.connections import pages  # noqa: F401  # before an upgrade replaces it
 from rayft.actors.database.gateway.connections.admission import Admission, descriptors_for
@@ -88,6 +88,7 @@ class Gateway:
             replication_timeout_s=replication_timeout_ms / 1000,
             queries=queries,
             key=self.key,
+            connect=self._connect_reader,
         )
         self._view = self._router.view
         self._frontend = Frontend(self._router, bolt)
@@ -278,7 +279,7 @@ class Gateway:
             return False
         if newcomer.kind == "server":
             self._close_channel(newcomer)
-            local = partial(_note_local, self._view.servers.get(newcomer.server_id))
+            local = partial(self._note_local, newcomer.server_id)
             stream = next(self._streams)
             channel = ServerChannel(self.key, newcomer, stream, self.deliver, local, self._dials)
             self._channels[newcomer.server_id] = newcomer, channel
@@ -287,6 +288,17 @@ class Gateway:
             if newcomer.server_id == self._home and newcomer.pulse:
                 self._vouch_for(newcomer)
         return True
+
+    def _note_local(self, server_id: int) -> None:
+        """Note that a server runs on the gateway's machine."""
+        if (server := self._view.servers.get(server_id)) is not None:
+            server.shares_processors = (os.cpu_count() or 1) < SPREAD_READS_PROCESSORS_MIN
+            self._router.watch_readers(server_id)
+
+    def _connect_reader(
+        self, server: Introduction, endpoints: tuple[str, ...], ended: Callable[[], None]
+    ) -> ReaderSocket:
+        return ReaderSocket(self.key, server, endpoints, next(self._streams), self.deliver, ended)
 
     def _vouch_for(self, server: Introduction) -> None:
         try:
@@ -373,9 +385,3 @@ class Gateway:
 
 def _is_on_loopback(server: Introduction) -> bool:
     return not server.address or is_loopback(parse_address(server.address)[0])
-
-
-def _note_local(server: Server | None) -> None:
-    """Note that a server runs on the gateway's machine."""
-    if server is not None:
-        server.shares_processors = (os.cpu_count() or 1) < SPREAD_READS_PROCESSORS_MIN

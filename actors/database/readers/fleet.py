@@ -1,29 +1,36 @@
-"""A server's readers: starts, watches and stops them, and gives them log entries and memory."""
+"""A server's readers: starts, watches and stops them, answers them, and names them to gateways."""
 
 from __future__ import annotations
 
 import threading
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import count
+from math import inf
+
+from msgspec import msgpack
 
 from rayft.actors.base import formats, limits
 from rayft.actors.base.errors import DirectoryRefused
 from rayft.actors.base.logs import log
+from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
-from rayft.actors.database.readers.handover import Handover
-from rayft.actors.database.readers.link import Link, NewReader
-from rayft.actors.database.readers.messages import (
-    Answer,
-    Entries,
-    EntriesWanted,
-    Report,
-    Tick,
-    decode_for_server,
-)
+from rayft.actors.database.execution.stages import Stage
+from rayft.actors.database.readers import messages
+from rayft.actors.database.readers.board import Board, Posting
+from rayft.actors.database.readers.link import Call, Link, ReaderLauncher
 from rayft.actors.database.readers.sizing import Demand, readers_max
+from rayft.actors.database.rpc.codec import encode_requests
+from rayft.actors.database.rpc.peer_messages import ViewsWanted
+from rayft.actors.database.rpc.replies import ReaderList, Reply, Status
+from rayft.actors.database.rpc.requests import FindDatabase, Request
 from rayft.actors.database.state_machine.committed_entries import EntriesAsked, EntriesFound
 from rayft.actors.database.state_machine.state_machine import StateMachine
+from rayft.actors.database.statements.keywords import may_write
 from rayft.actors.database.storage.snapshots import SnapshotStore
+from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.messages import Entry
 from rayft.graph.errors import CorruptionError
 
 __all__ = ["Fleet"]
@@ -40,54 +47,147 @@ BACKOFF_SECONDS = (0.0, 0.0, 1.0, 5.0, 30.0, 120.0)
 YOUNG_SECONDS = 10.0
 # The pause after a reader was stopped for lack of memory, which the next one would need as well.
 NO_ROOM_SECONDS = 30.0
+# By then a reader's report is from after the last transaction that gateways have sent it.
+LEAVING_SWEEPS = 3
+# A gateway waits a second for what the server asks its readers, and sweeps come twice a second.
+INFORMATION_SECONDS = 0.3
+# The lease that the only voter posts. No server can be started again in less.
+ALONE_LEASE_SECONDS = 0.25
 
 
 class Fleet:
-    """The readers of one server. One thread calls ``sweep``; messages come in any thread.
+    """The readers of one server. One thread calls ``sweep``, and the server loop calls ``post``.
+
+    Any thread may call the other methods.
 
     Args:
-        new_reader: starts a reader; None if this server can have none.
+        launcher: None if this server can have no readers.
+        reply: sends a gateway replies.
         cores: that all servers of the machine may use together.
     """
 
     def __init__(
         self,
         machine: StateMachine,
+        core: RaftCore,
         snapshots: SnapshotStore,
-        new_reader: NewReader | None,
+        launcher: ReaderLauncher | None,
+        reply: Callable[[int, Sequence[Reply]], None],
         cores: int,
     ) -> None:
-        self.handover = Handover(machine.executor, machine.replica)
+        self.links: tuple[Link, ...] = ()
+        self.answered_count = 0  # statements that readers have run
         self._machine = machine
+        self._core = core
         self._executor = machine.executor
         self._clock = machine.executor.runtime.clock
         self._snapshots = snapshots
-        self._new_reader = new_reader
+        self._launcher = launcher
+        self._reply = reply
         self._cores = cores
+        self._board: Board | None = None
         self._demand = Demand()
         self._lock = threading.Lock()  # of changes to the list of links
+        self._gateways: set[int] = set()  # that watch
+        self._calls = count(1)
         self._has_mapped_files = False
         self._lost_count = 0
         self._young_deaths = 0
         self._start_from = 0.0
 
+    def ready(self) -> list[Link]:
+        """The readers that take new transactions."""
+        now = self._clock()
+        return [link for link in self.links if link.is_ready(now)]
+
     def storage_items(self) -> list[tuple[str, int]]:
         """The rows of SHOW STORAGE INFO about readers."""
-        links, now = self.handover.links, self._clock()
+        reports = [link.report for link in self.links]
         return [
-            ("readers", sum(link.is_ready(now) for link in links)),
-            ("reader_memory", sum(link.memory_bytes for link in links)),
-            ("reader_queries", sum(len(link.calls) for link in links)),
-            ("queries_run_by_readers", self.handover.answered_count),
+            ("readers", len(self.ready())),
+            ("reader_memory", sum(report.memory_bytes for report in reports)),
+            ("reader_queries", sum(report.running for report in reports)),
+            ("queries_run_by_readers", self.answered_count),
             ("readers_lost", self._lost_count),
         ]
 
     def stop(self) -> None:
         """End all readers for good. Their reads are left to the gateways, as the server's are."""
         with self._lock:
-            self._new_reader, links, self.handover.links = None, self.handover.links, ()
+            self._launcher, links, self.links = None, self.links, ()
         for link in links:
             link.process.stop()
+
+    def post(self, entries: Sequence[Entry]) -> None:
+        """Publish the Raft core's state and its newly committed entries, before anything acts."""
+        if (board := self._board) is None:
+            return
+        core, reading, now = self._core, self._machine.reading, self._clock()
+        if (lease_until := core.lease_until_ms / 1000) == inf:
+            lease_until = now + ALONE_LEASE_SECONDS
+        fresh_at = now if self._machine.replica.leading_term else reading.freshness.since
+        is_current = core.leader and reading.is_current()
+        board.post(
+            Posting(core.commit_index, lease_until, fresh_at if is_current else -inf), entries
+        )
+
+    # ----------------------------------------------------------------- gateways
+
+    def watch(self, gateway: int) -> None:
+        """Name the readers to a gateway from now on."""
+        self._gateways.add(gateway)
+        if self.links:
+            self._announce()
+
+    def forget(self, gateway: int) -> None:
+        self._gateways.discard(gateway)
+
+    def _announce(self) -> None:
+        now = self._clock()
+        readers = [(one.report.endpoints, one.is_ready(now)) for one in self.links]
+        body = msgpack.encode(ReaderList(self._machine.host.server_id, readers))
+        for gateway in list(self._gateways):
+            self._reply(gateway, [Reply(0, Status.READERS, body=body)])
+
+    # ----------------------------------------------------------------- requests to readers
+
+    def ask(
+        self,
+        link: Link,
+        request: Request,
+        then: Callable[[Reply | None], None],
+        seconds: float = INFORMATION_SECONDS,
+    ) -> None:
+        """Send a reader a request. ``then`` gets its reply, or None if that is lost or late."""
+        call = next(self._calls)
+        link.calls[call] = Call(then, self._clock() + seconds)
+        link.send(messages.Asked(call, encode_requests([request])))
+        if link not in self.links or not seconds:
+            self._end_calls(link, inf if seconds else self._clock())
+
+    def ask_all(self, request: Request, then: Callable[[list[Reply]], None]) -> None:
+        """Send a request to all readers that run, and call ``then`` with the replies that come."""
+        now = self._clock()
+        links = [link for link in self.links if link.report.endpoints]
+        replies: list[Reply] = []
+        ended = count(1)
+
+        def take(reply: Reply | None) -> None:
+            if reply is not None and reply.status is Status.DONE:
+                replies.append(reply)
+            if next(ended) == len(links):
+                then(replies)
+
+        for link in links:
+            self.ask(link, request, take, INFORMATION_SECONDS if link.is_heard(now) else 0.0)
+        if not links:
+            then(replies)
+
+    @staticmethod
+    def _end_calls(link: Link, now: float) -> None:
+        for number, call in link.calls.copy().items():
+            if call.deadline <= now and link.calls.pop(number, None) is not None:
+                call.then(None)
 
     # ----------------------------------------------------------------- twice a second
 
@@ -95,17 +195,34 @@ class Fleet:
         """Adjust the number of readers and their memory, on a machine with so many ``servers``."""
         given = self._executor.settings.readers
         most = readers_max(self._cores, servers) if given is None else given
-        if self._new_reader is None or not (most or self.handover.links) or not self._has_files():
+        if self._launcher is None or not (most or self.links) or not self._has_files():
             return
-        self._executor.hand_over, now = self.handover.take, self._clock()
-        wanted = self._demand.wanted(self.handover.running_count(), most, now)
+        now, read_seconds = self._clock(), self._executor.query_log.read_seconds
+        wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
         self._resize(wanted if given is None else given, now)
-        links, applied = self.handover.links, self._machine.replica.applied_index
-        share = self._free_bytes() // (2 * max(len(links), 1))
+        if not (links := self.links):
+            return
+        share = self._free_bytes() // (2 * len(links))
         for link in links:
-            link.allowed_bytes = max(link.memory_bytes + share, 0)
-            link.send(Tick(applied, link.allowed_bytes))
-        self.handover.count_memory()
+            link.allowed_bytes = max(link.report.memory_bytes + share, 0)
+            link.send(messages.Tick(self._core.commit_index, link.allowed_bytes))
+            self._end_calls(link, now)
+        self._count_memory()
+        self._announce()
+        self._want_views([view for link in links for view in link.report.held])
+
+    def _long_reads(self) -> int:
+        """How many statements that only read are in query threads, here or in readers."""
+        open_here = self._executor.transactions.all()
+        running = (one.running for one in open_here if one.stage is Stage.RUNNING)
+        statements = filter(None, (getattr(request, "statement", None) for request in running))
+        here = sum(not may_write(statement.query) for statement in statements)
+        return here + sum(link.report.running for link in self.links)
+
+    def _want_views(self, views: Sequence[tuple[int, int]]) -> None:
+        if self._machine.replica.format >= formats.READER_TRANSACTIONS:
+            wanted = ViewsWanted(tuple(sorted(set(views))[: limits.TRANSACTIONS_MAX]))
+            self._machine.host.submit(partial(self._machine.want_views, wanted))
 
     def _has_files(self) -> bool:
         """Whether the graphs are in mapped files, or will be from the first snapshot on."""
@@ -118,23 +235,26 @@ class Fleet:
     def _free_bytes(self) -> int:
         """What queries may still take of the memory limit; negative if they have too much."""
         memory = self._executor.memory
-        used = memory.resident_bytes() + sum(link.memory_bytes for link in self.handover.links)
+        used = memory.resident_bytes() + sum(link.report.memory_bytes for link in self.links)
         return int(QUERIES_PART * memory.limit_bytes) - used
 
+    def _count_memory(self) -> None:
+        """Tell the server's memory pool how much it must leave to the readers."""
+        self._executor.memory.readers_bytes = sum(link.counted_bytes for link in self.links)
+
     def _resize(self, wanted: int, now: float) -> None:
-        for place, link in enumerate(self.handover.links):
-            link.is_leaving = place >= wanted
+        for place, link in enumerate(self.links):
+            is_short = self._free_bytes() < 0
+            link.leaving_sweeps = link.leaving_sweeps + 1 if place >= wanted or is_short else 0
             if now - link.heard_at > limits.STALL_SECONDS_MAX:
                 log.error("a reader does not answer, and is ended")
                 self._lose(link)
-            elif (link.is_leaving or self._free_bytes() < 0) and not link.sessions:
-                log.info("a reader is stopped", for_memory=not link.is_leaving)
+            elif link.leaving_sweeps >= LEAVING_SWEEPS and not link.report.transactions:
+                log.info("a reader is stopped", for_memory=place < wanted)
                 self._remove(link)
-                self._start_from = self._start_from if link.is_leaving else now + NO_ROOM_SECONDS
-        lacking = min(wanted - len(self.handover.links), STARTED_AT_ONCE_MAX)
-        starting = sum(
-            not link.memory_bytes and not link.is_current for link in self.handover.links
-        )
+                self._start_from = now + NO_ROOM_SECONDS if place < wanted else self._start_from
+        lacking = min(wanted - len(self.links), STARTED_AT_ONCE_MAX)
+        starting = sum(not link.report.endpoints for link in self.links)
         affordable = self._free_bytes() // START_BYTES_MIN - starting
         if lacking > 0 and affordable <= 0 and not starting:
             log.warning("no reader is started, because --memory_limit leaves no room for it")
@@ -144,19 +264,21 @@ class Fleet:
     def _start(self, now: float) -> None:
         link = Link(started_at=now, heard_at=now)
         with self._lock:
-            if self._new_reader is not None:
+            if self._launcher is not None:
+                self._board = self._board or self._launcher.new_board()
                 receive, ended = partial(self._receive, link), partial(self._lose, link)
-                link.process = self._new_reader(receive, ended)
-                self.handover.links += (link,)
+                link.process = self._launcher.start(self._board, receive, ended)
+                self.links += (link,)
 
     def _remove(self, link: Link) -> bool:
-        """End a reader, and fail what it was running. Returns False if it was removed before."""
+        """End a reader. Returns False if it was removed before."""
         with self._lock:
-            if link not in self.handover.links:
+            if link not in self.links:
                 return False
-            self.handover.links = tuple(one for one in self.handover.links if one is not link)
+            self.links = tuple(one for one in self.links if one is not link)
         link.process.stop()
-        self.handover.lose(link)
+        self._end_calls(link, inf)
+        self._count_memory()
         return True
 
     def _lose(self, link: Link) -> None:
@@ -172,23 +294,52 @@ class Fleet:
     # ----------------------------------------------------------------- messages
 
     def _receive(self, link: Link, data: bytes) -> None:
-        message = decode_for_server(data)
-        if isinstance(message, Answer):
-            self.handover.on_answer(link, message)
-        elif isinstance(message, EntriesWanted):
-            answer = partial(self._send_entries, link, message.after)
+        message = messages.decode_for_server(data)
+        if isinstance(message, messages.IndexWanted):
+            self._find_read_index(link)
+        elif isinstance(message, messages.EntriesWanted):
+            answer = partial(_send_entries, link, message.after)
             self._machine.host.post(EntriesAsked(message.after, ENTRIES_BYTES_MAX, answer))
-        elif isinstance(message, Report):
-            link.heard_at, link.is_current = self._clock(), message.is_current
-            link.memory_bytes = message.memory_bytes
-            for number, session in list(link.sessions.items()):
-                session.job = message.jobs.get(number)
+        elif isinstance(message, messages.Report):
+            self._on_report(link, message)
+        elif isinstance(message, messages.Answer):
+            if message.reply.status is not Status.RUNNING and (
+                call := link.calls.pop(message.call, None)
+            ):
+                call.then(message.reply)
+        elif isinstance(message, messages.Logged):
+            self._executor.runtime.log_query(message.fields)
         else:
-            with suppress(CorruptionError):  # this begins the block's repair
-                self._snapshots.blocks.base.read(message.name)
+            self._executor.runtime.run_reads(partial(self._look_at_block, message.name))
 
-    def _send_entries(self, link: Link, after: int, found: EntriesFound) -> None:
-        """Send the entries that this server has applied, so that no reader is ahead of it."""
-        applied = self._machine.replica.applied_index
-        entries = None if found.entries is None else list(found.entries[: max(applied - after, 0)])
-        link.send(Entries(after, entries, applied))
+    def _look_at_block(self, name: bytes) -> None:
+        with suppress(CorruptionError):  # this begins the block's repair
+            self._snapshots.blocks.base.read(name)
+
+    def _find_read_index(self, link: Link) -> None:
+        """Answer a reader's question by a linearizable read of the server's own."""
+        now, system = self._clock(), self._machine.replica.databases.system
+        request = FindDatabase(read_only=True, staleness_ms_max=0)
+        context = RequestContext(OWN_GATEWAY, request, system, now, now + limits.LEADER_SECONDS_MAX)
+        context.on_view = lambda _, view: link.send(messages.IndexTold(view.index))
+        context.on_reply = lambda *_: link.send(messages.IndexTold(None))
+        self._machine.reading.submit([context])
+
+    def _on_report(self, link: Link, report: messages.Report) -> None:
+        now, before = self._clock(), link.report
+        was_ready, link.heard_at, link.report = link.is_ready(now), now, report
+        self._executor.query_log.merge(report.read_seconds, report.totals)
+        self.answered_count += sum(totals.calls for _, totals in report.totals)
+        self.answered_count += max(report.backups - before.backups, 0)
+        report.totals = []
+        self._count_memory()
+        if views := set(report.held).difference(before.held):
+            self._want_views(list(views))
+        if link.is_ready(now) != was_ready:
+            self._want_views([])
+            self._announce()
+
+
+def _send_entries(link: Link, after: int, found: EntriesFound) -> None:
+    entries = None if found.entries is None else list(found.entries)
+    link.send(messages.Entries(after, entries, found.committed))

@@ -1,16 +1,16 @@
-"""One reader as its server sees it: its process, its health, and its sessions and calls."""
+"""One reader as its server sees it: its process, its last report, and its unanswered calls."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Protocol
 
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext
-from rayft.actors.database.execution.runtime import Task
-from rayft.actors.database.readers.messages import ToReader, encode
+from rayft.actors.database.readers.board import Board
+from rayft.actors.database.readers.messages import Report, ToReader, encode
+from rayft.actors.database.rpc.replies import Reply
 
-__all__ = ["Call", "Link", "NewReader", "ReaderProcess", "Session"]
+__all__ = ["Call", "Link", "ReaderLauncher", "ReaderProcess"]
 
 # A reader that has not reported for so long gets no further reads.
 SILENT_SECONDS = 2.0
@@ -26,57 +26,51 @@ class ReaderProcess(Protocol):
         """End the process."""
 
 
-# Starts a reader. The first argument takes its messages, and the second is called at its end.
-NewReader = Callable[[Callable[[bytes], None], Callable[[], None]], ReaderProcess]
+class ReaderLauncher(Protocol):
+    """Starts the readers of one server."""
 
+    def new_board(self) -> Board | None:
+        """Make the memory that the server shares with its readers, if the system can."""
 
-@dataclass(slots=True, eq=False)
-class Session:
-    """A transaction that has handed statements to a reader, all to the same one."""
-
-    number: int
-    link: Link
-    transaction: OpenTransaction
-    job: list[Any] | None = None  # the algorithm that it runs, as last reported
-    text: int = 0  # a hash of the text of its newest statement
-    statement: int = 0  # the same with the parameters
-
-    def shown(self) -> list[Any] | None:
-        """Stand in for the reader's ``RunningJob`` in SHOW TRANSACTIONS."""
-        return self.job
+    def start(
+        self, board: Board | None, receive: Callable[[bytes], None], ended: Callable[[], None]
+    ) -> ReaderProcess:
+        """Start a reader. ``receive`` takes its messages, and ``ended`` is called at its end."""
 
 
 @dataclass(slots=True, eq=False)
 class Call:
-    """A request that a reader has not answered yet."""
+    """A request that a reader has not answered yet. ``then`` gets None if it does not in time."""
 
-    session: Session
-    context: RequestContext
-    run_here: Task | None = None  # runs it on the server; None for a request about a cursor
+    then: Callable[[Reply | None], None]
+    deadline: float
 
 
 @dataclass(slots=True, eq=False)
 class Link:
-    """A reader that is starting or running. ``Handover`` guards its two tables."""
+    """A reader that is starting or running."""
 
     started_at: float
     heard_at: float
     process: ReaderProcess = field(init=False)
-    is_current: bool = False
-    is_leaving: bool = False  # it is stopped when its last session has ended
-    memory_bytes: int = 0  # that it has for itself
+    report: Report = field(
+        default_factory=lambda: Report((), False, 0, 0, 0, False, [], 0, 0.0, [])
+    )
+    leaving_sweeps: int = 0  # for so many sweeps it has not been wanted
     allowed_bytes: int = 0
-    sessions: dict[int, Session] = field(default_factory=dict)
     calls: dict[int, Call] = field(default_factory=dict)
 
     def send(self, message: ToReader) -> None:
         self.process.send(encode(message))
 
+    def is_heard(self, now: float) -> bool:
+        return now - self.heard_at < SILENT_SECONDS
+
     def is_ready(self, now: float) -> bool:
-        """Whether the reader takes new sessions."""
-        return self.is_current and not self.is_leaving and now - self.heard_at < SILENT_SECONDS
+        """Whether the reader takes new transactions."""
+        return self.report.is_current and self.is_heard(now) and not self.leaving_sweeps
 
     @property
     def counted_bytes(self) -> int:
         """The memory that the server must leave to this reader."""
-        return max(self.memory_bytes, self.allowed_bytes if self.sessions else 0)
+        return max(self.report.memory_bytes, self.allowed_bytes if self.report.is_borrowing else 0)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Sequence
 
 from rayft.actors.base.errors import DirectoryRefused
@@ -17,7 +16,7 @@ __all__ = ["LogFollower"]
 
 
 class LogFollower:
-    """Applies a server's committed entries, as far as it is told to. One thread owns it.
+    """Applies a server's committed entries. One thread at a time uses it.
 
     ``snapshots`` is the server's store, opened read-only. ``replica`` is another object after each
     ``open_checkpoint``.
@@ -27,13 +26,7 @@ class LogFollower:
         self.replica = Replica()
         self._snapshots = snapshots
         self._checkpoint_index = 0
-        self._pending: deque[Entry] = deque()
         self._written_at: dict[int, int] = {}  # by database: its last write behind the checkpoint
-
-    @property
-    def fetched_index(self) -> int:
-        """The index of the last entry that is here, applied or not."""
-        return self.replica.applied_index + len(self._pending)
 
     def open_checkpoint(self, index_max: int) -> bool:
         """Begin anew from a newer checkpoint, if there is one of at most ``index_max``.
@@ -53,20 +46,15 @@ class LogFollower:
         replica = Replica()
         replica.restore(meta, WithoutHeapIndexes(roots))
         self.replica, self._checkpoint_index = replica, meta.index
-        self._pending.clear()
         self._written_at = {}
         return True
 
-    def add(self, entries: Sequence[Entry]) -> None:
-        """Keep the entries that follow ``fetched_index``, until they are to be applied."""
-        self._pending.extend(entries)
-
-    def apply_until(self, index: int) -> None:
-        """Apply the entries up to ``index``, as far as they are here."""
-        replica, pending = self.replica, self._pending
-        written = replica.databases.unswept
-        while pending and replica.applied_index < index:
-            replica.apply(pending.popleft())
+    def apply(self, entries: Sequence[Entry]) -> None:
+        """Apply the entries that follow the applied index. There must be one at least."""
+        replica = self.replica
+        written, replica.gathers_until = replica.databases.unswept, entries[-1].index
+        for entry in entries:
+            replica.apply(entry)
             for database in written:
                 self._written_at[database.record.number] = replica.applied_index
                 drop_heap_indexes(database.head)

@@ -1,8 +1,6 @@
 """The messages between a server and one of its readers, as MessagePack.
 
-Both ends run the same version, so the form may change freely. A *session* is a transaction of the
-server in one reader, and a *call* is one request of it. The server numbers both. Times are those of
-``clock.server_clock``, which all processes of a host share.
+Both ends run the same version, so the form may change freely.
 """
 
 from __future__ import annotations
@@ -11,19 +9,20 @@ from typing import Any, TypeAlias
 
 from msgspec import Struct, msgpack
 
+from rayft.actors.database.execution.query_log import TextTotals
 from rayft.actors.database.rpc.replies import Reply
-from rayft.actors.database.rpc.requests import Backup, Begin, Discard, Pull, ReadPart, Run
 from rayft.actors.raft.messages import Entry
 
 __all__ = [
     "Answer",
-    "Close",
+    "Asked",
     "Damaged",
     "Entries",
     "EntriesWanted",
-    "Fetch",
+    "IndexTold",
+    "IndexWanted",
+    "Logged",
     "Report",
-    "Start",
     "Tick",
     "ToReader",
     "ToServer",
@@ -37,61 +36,18 @@ class _Message(Struct, tag=True, array_like=True, gc=False):
     pass
 
 
-class Start(_Message):
-    """Run a statement or a backup. The first one of a session opens that session."""
+class Asked(_Message):
+    """A request of the server, which has ``call`` in place of its id."""
 
-    session: int
     call: int
-    request: Begin | Run | ReadPart | Backup
-    autocommit: bool
-    database: int  # its number
-    index: int  # the log index of the state that the statement must see
-    needed: int  # the log must be applied up to here, for users and functions; at least ``index``
-    began_ns: int  # the transaction's time of day
-    received: float
-    deadline: float
-
-
-class Fetch(_Message):
-    """Go on with a result, or end it."""
-
-    session: int
-    call: int
-    request: Pull | Discard
-    received: float
-
-
-class Close(_Message):
-    """End a session, and stop what it is running. It has no answer."""
-
-    session: int
-
-
-class Entries(_Message):
-    """The answer to ``EntriesWanted``. ``entries`` is None if the log no longer has them."""
-
-    after: int
-    entries: list[Entry] | None
-    applied: int  # the server's
-
-
-class Tick(_Message):
-    """The server's periodic news, which the reader answers with a ``Report``."""
-
-    applied: int
-    memory_bytes_max: int  # that the reader may have for itself
+    request: bytes  # as ``codec.encode_requests`` writes it
 
 
 class Answer(_Message):
-    """The reply to a call. Nothing was done if its status is one of these two.
-
-    DECLINED: no reader can run the statement. NOT_LEADER: this one lacks its state.
-    """
+    """The reply to ``Asked``."""
 
     call: int
     reply: Reply
-    run_seconds: float = 0.0
-    peak_bytes: int = 0
 
 
 class EntriesWanted(_Message):
@@ -100,12 +56,53 @@ class EntriesWanted(_Message):
     after: int
 
 
-class Report(_Message):
-    """A reader's health."""
+class Entries(_Message):
+    """The answer to ``EntriesWanted``. ``entries`` is None if the log no longer has them."""
 
+    after: int
+    entries: list[Entry] | None
+    committed: int
+
+
+class IndexWanted(_Message):
+    """Ask for a read index. A reader has one such question under way at most."""
+
+
+class IndexTold(_Message):
+    """All writes that were acknowledged before the question have this log index, or a lower one.
+
+    ``index`` is None if no leader has confirmed one.
+    """
+
+    index: int | None
+
+
+class Tick(_Message):
+    """The server's periodic news, which the reader answers with a ``Report``."""
+
+    committed: int
+    memory_bytes_max: int  # that the reader may have for itself
+
+
+class Report(_Message):
+    """A reader's health, and what it has done since its last report."""
+
+    endpoints: tuple[str, ...]  # where gateways reach it
     is_current: bool  # it keeps up with the log
     memory_bytes: int  # that it has for itself
-    jobs: dict[int, list[Any]]  # by session, as ``RunningJob.shown`` gives them
+    transactions: int  # that are open
+    running: int  # statements in query threads
+    is_borrowing: bool  # it has run such a statement lately, and so may use its whole allowance
+    held: list[tuple[int, int]]  # the database and log index of each older explicit transaction
+    backups: int  # that it has begun in all
+    read_seconds: float  # see ``QueryLog.read_seconds``
+    totals: list[tuple[int, TextTotals]]  # by the numbers of their databases
+
+
+class Logged(_Message):
+    """A line for the query log."""
+
+    fields: dict[str, Any]
 
 
 class Damaged(_Message):
@@ -114,8 +111,8 @@ class Damaged(_Message):
     name: bytes
 
 
-ToReader: TypeAlias = Start | Fetch | Close | Entries | Tick
-ToServer: TypeAlias = Answer | EntriesWanted | Report | Damaged
+ToReader: TypeAlias = Asked | Entries | IndexTold | Tick
+ToServer: TypeAlias = Answer | EntriesWanted | IndexWanted | Report | Logged | Damaged
 
 encode = msgpack.Encoder().encode
 # Both raise ``ValueError`` if the message is damaged.

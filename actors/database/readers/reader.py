@@ -1,349 +1,469 @@
-"""A reader: runs the statements that its server hands over, and keeps up with the server's log.
+"""A reader: answers gateways' reads from its own copy of the replicated state, as a server would.
 
-The thread that receives the server's messages ends sessions and answers ticks itself, so that both
-work while an entry takes long. A worker owns the ``LogFollower``, and gives each statement its
-view. Statements run in the executor's query threads.
+One *lane* of tasks takes the requests, applies the log and runs the small statements. Others run in
+query threads. Whoever receives the server's messages answers its ticks, so a reader is heard while
+an entry takes long.
+
+A first statement is refused with DECLINED if no reader can run it, and with NOT_LEADER if this one
+lacks its state. A later statement is refused by ``moving.describe``. Nothing was done in all cases.
 """
 
 from __future__ import annotations
 
-import threading
 from collections import deque
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from functools import partial
 from math import inf
-from typing import NoReturn, Protocol
+from typing import Any, NoReturn, Protocol
 
-from rayft.actors.base import limits
+from rayft.actors.base import formats, limits
+from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.execution import running_transactions
 from rayft.actors.database.execution.backup import Backups
-from rayft.actors.database.execution.context import OpenTransaction, RequestContext
-from rayft.actors.database.execution.database import Database, Databases
+from rayft.actors.database.execution.context import OpenTransaction, RequestContext, is_own_key
+from rayft.actors.database.execution.database import Database, Databases, View
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.failures import failure, terminated
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.execution.stages import Stage
+from rayft.actors.database.readers import messages, moving
+from rayft.actors.database.readers.board import Board
+from rayft.actors.database.readers.following import Following, Waiting
 from rayft.actors.database.readers.heap_indexes import may_search_heap_index
 from rayft.actors.database.readers.log_follower import LogFollower
-from rayft.actors.database.readers.messages import (
-    Answer,
-    Close,
-    Damaged,
-    Entries,
-    EntriesWanted,
-    Fetch,
-    Report,
-    Start,
-    Tick,
-    ToServer,
-    decode_for_reader,
-    encode,
-)
+from rayft.actors.database.rpc import requests
+from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import Backup, Begin
+from rayft.actors.database.rpc.requests import ANY_STALENESS, Backup, Begin, Request, StateRequest
 from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.database.storage.damage import Keeper, UnderRepair
 from rayft.actors.database.storage.disk import Disk
 from rayft.actors.database.storage.snapshots import SnapshotStore
-from rayft.graph.errors import CorruptionError
+from rayft.bolt.packer import pack
+from rayft.graph.cypher.syntax import Mode
 from rayft.graph.restricted.view import restricted
+from rayft.graph.storage.store import IdAllocator
 
-__all__ = ["Reader"]
+__all__ = ["Reader", "ReaderLinks"]
 
-# Entries are applied so late unless a statement needs them.
-LAG_SECONDS = 0.05
-# For so long after a statement, an idle reader fetches entries at that interval, to be ready for
-# the next. Otherwise it fetches them for a statement or after a tick, which costs its server less.
-EAGER_SECONDS = 10.0
-# A reader that has lacked an entry of its server for so long takes no statements.
+# A reader that has lacked an entry of its server for so long takes no transactions.
 BEHIND_SECONDS = 0.4
+# The state of an explicit transaction is reported once it is so old (``kept_views.py``).
+HELD_SECONDS = 0.03
+# The number under which the server asks. A gateway's key is odd.
+SERVER = 0
+
+_TRANSIENT = b"Neo.TransientError."
+_NO_IDS = IdAllocator(0, 0)  # for transactions in write mode, which write nothing here
 
 
-class _Worker(Protocol):
-    def submit(self, task: Task) -> None: ...
+class ReaderLinks(Protocol):
+    """A reader's ways to its lane, its server and gateways. Any thread may call the methods."""
+
+    @property
+    def endpoints(self) -> tuple[str, ...]:
+        """Where gateways reach this reader."""
+
+    def submit(self, task: Task) -> None:
+        """Queue a task in the lane, each of whose steps ends with ``Reader.finish``."""
+
+    def send(self, data: bytes) -> None:
+        """Send the server a message."""
+
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> object:
+        """Send a gateway replies."""
 
 
 class Reader(Keeper):
-    """One reader, with all effects passed in. One thread at a time calls ``receive``.
+    """One reader, with all effects passed in. ``disk`` is the server's, and is only read.
 
-    Args:
-        disk: the server's data directory, which is only read.
-        send: takes a message for the server, from any thread.
-        new_worker: makes a lane (``server/mailbox.py``) whose steps end with the given function.
+    One thread at a time calls ``receive``. The other methods belong to the lane.
     """
 
     def __init__(
         self,
         disk: Disk,
+        board: Board | None,
         settings: QuerySettings,
         runtime: Runtime,
-        send: Callable[[bytes], None],
-        new_worker: Callable[[Callable[[], float]], _Worker],
+        links: ReaderLinks,
         new_engine: NewEngine,
     ) -> None:
         snapshots = SnapshotStore(disk, read_only=True, keeper=self)
         self.follower = LogFollower(snapshots)
-        self.executor = Executor(runtime, lambda *_: None, self._run_short, settings, new_engine)
+        runtime = replace(runtime, log_query=lambda fields: self._send(messages.Logged(fields)))
+        self.executor = Executor(runtime, self._reply, lambda task: task(), settings, new_engine)
+        self._transactions = self.executor.transactions
+        self._following = Following(self.follower, board, self.executor, self._send, self._update)
         self._backups = Backups(self.executor)
+        self._backup_count = 0
         self._clock = runtime.clock
-        self._send_bytes = send
-        self._worker = new_worker(self._turn)
-        self._lock = threading.Lock()  # of the two tables below
-        self._waiting: list[Start] = []
-        self._sessions: dict[int, OpenTransaction] = {}
-        self._lacking: deque[tuple[float, int]] = deque()  # of ticks: when, and the applied index
+        self._links = links
+        self._lacking: deque[tuple[float, int]] = deque()  # of ticks: when, and the commit index
         self._is_current = False
-        self._server_index = -1  # that the server has applied; unknown before its first tick
-        # The rest belongs to the worker.
-        self._is_asking = False
-        self._eager_until = -inf
-        self._lacks_checkpoint = False  # the server has neither the next entries nor one, so far
-        self._due_index, self._due_at = 0, inf  # of the next entries to apply
+        self._has_ticked = False
+        self._is_borrowing = False  # as the server was last told
+        self._running = 0  # likewise
+        self._held: list[tuple[int, int]] = []  # likewise
+        self._held_due = inf  # when to look for transactions whose states the leader must keep
         self._executor_index = -1  # as of which the executor has the users and functions
         self._functions: Mapping[str, bytes] | None = None
+        self._directory: Directory | None = None
         # The ids of the databases of earlier checkpoints that were in use at the last collection.
-        self._old_ids: set[int] | None = set()  # None: a checkpoint was opened since
+        self._old_ids: set[int] = set()
+        self._collected = self.follower.replica.databases
+        self._update()
 
-    def _send(self, message: ToServer) -> None:
-        self._send_bytes(encode(message))
+    def _send(self, message: messages.ToServer) -> None:
+        self._links.send(messages.encode(message))
+
+    def _reply(self, caller: int, replies: list[Reply]) -> None:
+        if caller != SERVER:
+            self._links.reply(caller, replies)
+            return
+        for reply in replies:
+            self._send(messages.Answer(reply.id, reply))
 
     def receive(self, data: bytes) -> None:
         """Act on a message of the server. Raises ``ValueError`` if it is damaged."""
-        message = decode_for_reader(data)
-        if isinstance(message, Start):
-            with self._lock:
-                self._waiting.append(message)
-            self._worker.submit(self._begin_waiting)
-        elif isinstance(message, Fetch):
-            self._fetch(message)
-        elif isinstance(message, Close):
-            self._close(message.session)
-        elif isinstance(message, Entries):
-            self._worker.submit(partial(self._take_entries, message))
+        message, submit = messages.decode_for_reader(data), self._links.submit
+        if isinstance(message, messages.IndexTold):
+            submit(partial(self._following.on_index, message.index))
+        elif isinstance(message, messages.Entries):
+            submit(partial(self._following.on_entries, message))
+        elif isinstance(message, messages.Asked):
+            (request,) = decode_requests(message.request)
+            request.id = message.call
+            if type(request) is requests.QueryStatistics:  # the totals travel in a report
+                self._report()
+                self._reply(SERVER, [Reply(request.id, Status.DONE, body=pack(None))])
+            else:
+                submit(partial(self.submit, SERVER, [request]))
         else:
             self._on_tick(message)
 
     def on_missing(self, name: bytes, what: str) -> NoReturn:
-        self._send(Damaged(name))
+        self._send(messages.Damaged(name))
         raise UnderRepair(f"The server's data directory is damaged: {what}.")
+
+    # ----------------------------------------------------------------- requests
+
+    def submit(self, caller: int, batch: Sequence[Request]) -> None:
+        """Take the requests of a gateway, by its key, or of the server."""
+        executor, now = self.executor, self._clock()
+        system = executor.databases.system
+        for request in batch:
+            kind = type(request)
+            if kind is requests.Release:
+                if transaction := self._transactions.find(caller, request.transaction):  # type: ignore[attr-defined]
+                    self._transactions.close(transaction)
+                continue
+            deadline = now + executor.settings.seconds(request.timeout_ms)
+            statement = getattr(request, "statement", None)
+            context = RequestContext(caller, request, system, now, deadline, statement)
+            try:
+                _HANDLERS[kind](self, context)
+            except Exception as error:
+                executor.fail(context, error)
+
+    def finish(self) -> float:
+        """End a step of the lane. Returns the seconds after which another one is wanted, or 0."""
+        following = self._following
+        following.serve()
+        self.executor.scheduler.flush()
+        is_applied = self.follower.replica.applied_index >= following.committed
+        if is_applied and self._has_ticked and not self._is_current:
+            self._is_current = True
+            self._report()
+        if self._held_due == inf:
+            return 0.0
+        if (now := self._clock()) >= self._held_due:
+            self._report_held(now)
+        return 0.0 if self._held_due == inf else self._held_due - now
+
+    def forget(self, gateway: int) -> None:
+        """End the transactions of a gateway whose connection has ended."""
+        self._transactions.close_clients(gateway)
+
+    def _open(self, context: RequestContext) -> None:
+        request = context.request_as(StateRequest)
+        allowed = request.staleness_ms_max if request.read_only else 0
+        if type(request) is Backup or allowed == ANY_STALENESS:
+            seconds = inf
+        else:
+            default = self.executor.settings.staleness_seconds_max or inf
+            seconds = default if allowed < 0 else allowed / 1000
+        bookmark = request.bookmark if request.read_only else 0
+        self._transactions.open(context)
+        self._following.add(Waiting(context, self._begin, seconds, bookmark))
+
+    def _resume(self, context: RequestContext) -> None:
+        """Have a request of an open transaction wait, so that it meets a revoked right."""
+        request: Any = context.request
+        if type(request) is requests.Pull or type(request) is requests.Discard:
+            transaction = self._transactions.cursor(context.gateway, request.cursor).transaction
+        elif (found := self._transactions.find(context.gateway, request.transaction)) is None:
+            raise self._transactions.why_gone(context.gateway, request.transaction)
+        else:
+            transaction = found
+        context.transaction, context.database = transaction, transaction.database
+        transaction.running, transaction.used_at = request, context.received
+        # In write mode the leader would run the statement, which knows of all changes.
+        is_strict = transaction.may_write and type(request) is requests.Run
+        self._following.add(Waiting(context, self._go_on, 0.0 if is_strict else None))
+
+    def _roll_back(self, context: RequestContext) -> None:
+        identity = context.request_as(requests.Rollback).transaction
+        context.transaction = self._transactions.find(context.gateway, identity)
+        self.executor.reply(context, context.reply())
+
+    def _cancel(self, context: RequestContext) -> None:
+        self._transactions.close_clients(context.gateway, context.request.connection)
+
+    def _inform(self, context: RequestContext) -> None:
+        self._following.add(Waiting(context, self._answer_server))
+
+    def _answer_server(self, context: RequestContext, _: bool) -> None:
+        """Answer what the server has been asked, and has allowed, for this reader's part."""
+        executor, request = self.executor, context.request
+        value: list[Any]
+        if type(request) is requests.Terminate:
+            found = running_transactions.terminate(executor, request, request.names)
+            value = [name for name, transaction in found.items() if transaction is not None]
+        else:
+            value = running_transactions.transaction_rows(executor, request)
+        executor.reply(context, context.reply(body=pack(value)))
 
     # ----------------------------------------------------------------- statements
 
-    def _begin_waiting(self) -> None:
-        """Begin the waiting statements whose entries are here, the oldest state first."""
-        follower = self.follower
-        while True:
-            with self._lock:
-                start = min(self._waiting, key=lambda one: one.needed, default=None)
-            if start is None:
+    def _begin(self, context: RequestContext, has_state: bool) -> None:
+        executor, request, transaction = self.executor, context.request, context.transaction
+        assert transaction is not None, "it was opened"
+        replica = self.follower.replica
+        if not has_state:
+            executor.reply(context, context.reply(Status.NOT_LEADER))
+            return
+        try:
+            executor.guard.check(request)
+            executor.bind(context)
+            if type(request) is Backup and context.position is None:
+                self._backup_count += 1
+                self._note_long(context)
+                place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
+                self._backups.begin(context, place, replica.format)
                 return
-            self._server_index = max(self._server_index, start.needed)
-            follower.apply_until(start.needed)
-            if follower.replica.applied_index < start.needed:
-                return
-            self._begin(start)
-
-    def _begin(self, start: Start) -> None:
-        self._update_executor()
-        replica, self._eager_until = self.follower.replica, start.received + EAGER_SECONDS
-        with self._lock:
-            if start not in self._waiting:  # it was closed or declined meanwhile
-                return
-            self._waiting.remove(start)
-            context = self._context_of(start, replica.databases.get(start.database))
-        if context is None:
-            self._decline(start)
-        elif type(start.request) is Backup:
-            place = LogPlace(replica.command_index, replica.applied_term, replica.cluster_id)
-            self._backups.begin(context, place, replica.format)
-        elif self._find_view(context, start.index):
-            self.executor.scheduler.long(self._run, context)
+            if is_fit := self._may_begin(context, transaction):
+                root = context.database.view()
+                transaction.view = View(root, replica.applied_index, 0, 0, _NO_IDS)
+                is_fit = self._prepare(context, transaction)
+        except Exception:  # the server finds the error, too, and logs it
+            is_fit = False
+        if is_fit:
+            executor.scheduler.short(self._run_short, context)
         else:
-            self._decline(start)
+            executor.reply(context, context.reply(Status.DECLINED))
 
-    def _context_of(self, start: Start, database: Database | None) -> RequestContext | None:
-        """Make a call's context, in a session that is opened if need be. Call with the lock."""
-        request, transaction = start.request, self._sessions.get(start.session)
-        if type(request) is Backup and start.database < 0:
-            database = self.follower.replica.databases.system
-        if transaction is not None:
-            database = transaction.database
-        elif database is None:
-            return None
-        context = RequestContext(start.session, request, database, start.received, start.deadline)
-        if transaction is None:
-            context.request = Begin(
-                login=request.login,
-                token_user=request.token_user,
-                impersonated=request.impersonated,
-                read_only=True,
-                autocommit=start.autocommit,
-            )
-            transaction = self._sessions[start.session] = self.executor.transactions.open(context)
-        transaction.running, transaction.began = request, start.began_ns
-        context.request, context.statement = request, request.statement
-        context.transaction, context.on_reply = transaction, partial(self._answer, start.call)
-        database.used_at = start.received
-        return context
-
-    def _find_view(self, context: RequestContext, index: int) -> bool:
-        """Give a call's transaction the state of a log index; return whether that is possible."""
-        transaction, database = context.transaction, context.database
-        assert transaction is not None, "each call has a session"
-        if transaction.view is None or transaction.view.index != index:
-            is_current = self.follower.replica.databases.get(database.record.number) is database
-            transaction.view, transaction.work, transaction.statements = None, None, 0
-            with suppress(CorruptionError):
-                transaction.view = self.follower.view(database, index) if is_current else None
-        return transaction.view is not None
-
-    def _run(self, context: RequestContext) -> Reply | None:
-        transaction = context.transaction
-        assert transaction is not None and transaction.view is not None, "it has begun"
-        try:
-            prepared = self.executor.prepare(context)
-            restrictions = self.executor.restrictions(transaction)
-            root = restricted(transaction.view.root, restrictions, writes=False)
-            if may_search_heap_index(prepared, root):
-                return context.reply(Status.DECLINED)
-        except Exception as error:
-            return failure(context.request, error)
-        return self.executor.run_here(context)
-
-    def _run_short(self, task: Task) -> None:
-        """Serve as the short lane, in the receiving thread. Only rows at hand come this way."""
-        task()
-        self.executor.scheduler.flush()
-
-    def _fetch(self, fetch: Fetch) -> None:
-        try:
-            cursor = self.executor.transactions.cursor(fetch.session, fetch.request.cursor)
-        except Exception as error:
-            self._send(Answer(fetch.call, failure(fetch.request, error)))
-            return
-        transaction = cursor.transaction
-        context = RequestContext(
-            fetch.session, fetch.request, transaction.database, fetch.received, transaction.deadline
+    def _may_begin(self, context: RequestContext, transaction: OpenTransaction) -> bool:
+        replica = self.follower.replica
+        return (
+            context.position is None
+            and context.database is not replica.databases.system
+            and not is_own_key(transaction.idempotency_key)
+            and (transaction.autocommit or replica.format >= formats.READER_TRANSACTIONS)
         )
-        context.transaction, context.on_reply = transaction, partial(self._answer, fetch.call)
-        transaction.running = fetch.request
-        self.executor.pull(context, cursor)
 
-    def _answer(self, call: int, context: RequestContext, reply: Reply) -> None:
-        transaction = context.transaction
-        assert transaction is not None, "each call has a session"
-        peak_bytes, transaction.peak_bytes, transaction.running = transaction.peak_bytes, 0, None
-        self._send(Answer(call, reply, context.run_seconds, peak_bytes))
-
-    def _decline(self, start: Start) -> None:
-        self._send(Answer(start.call, Reply(start.request.id, Status.NOT_LEADER)))
-
-    def _close(self, session: int) -> None:
-        with self._lock:
-            self._waiting = [start for start in self._waiting if start.session != session]
-            transaction = self._sessions.pop(session, None)
-        if transaction is not None:
-            self.executor.transactions.close(transaction, terminated)
-
-    def _update_executor(self) -> None:
-        """Give the executor the replica's databases. Users and functions never go back in time."""
-        replica, executor = self.follower.replica, self.executor
-        if replica.applied_index > self._executor_index:
-            self._executor_index = replica.applied_index
-            executor.guard.set_users(replica.users, replica.applied_index)
-            if self._functions != replica.functions:
-                self._functions = replica.functions
-                executor.set_functions(replica.databases, replica.functions)
-        executor.databases = replica.databases
-
-    # ----------------------------------------------------------------- the log
-
-    def _take_entries(self, message: Entries) -> None:
-        follower, self._is_asking = self.follower, False
-        self._server_index = max(self._server_index, message.applied)
-        if message.after != follower.fetched_index:  # a checkpoint was opened meanwhile
-            return
-        if message.entries is None:
-            self._lacks_checkpoint = not self._open_checkpoint()
-        elif message.entries:
-            follower.add(message.entries)
-            self.executor.memory.log_bytes += sum(len(entry.data) for entry in message.entries)
-        self._begin_waiting()
-        if follower.fetched_index < message.applied or not self._is_current:
-            follower.apply_until(follower.fetched_index)
-        elif message.entries and self._due_at == inf:
-            self._due_index, self._due_at = follower.fetched_index, self._clock() + LAG_SECONDS
-
-    def _turn(self) -> float:
-        """Apply and fetch the entries that are due; return the seconds until the next time."""
-        follower, now = self.follower, self._clock()
-        wants_more = follower.fetched_index < self._server_index
-        if now >= self._due_at:
-            follower.apply_until(self._due_index)
-            is_applied = follower.replica.applied_index == follower.fetched_index
-            self._due_index = follower.fetched_index
-            self._due_at = inf if is_applied else now + LAG_SECONDS
-            wants_more |= now < self._eager_until and not self._sessions
-        if wants_more and not (self._is_asking or self._lacks_checkpoint):
-            self._is_asking = True
-            self._send(EntriesWanted(follower.fetched_index))
-        if not self._is_current and 0 <= self._server_index <= follower.replica.applied_index:
-            self._is_current = True
-            self._report()
-        return 0.0 if self._due_at == inf else max(self._due_at - self._clock(), 0.001)
-
-    def _open_checkpoint(self) -> bool:
-        if not self.follower.open_checkpoint(self._server_index):
+    def _prepare(self, context: RequestContext, transaction: OpenTransaction) -> bool:
+        """Prepare a statement, and return whether it can run here. Raises ``GraphError``."""
+        prepared, view = self.executor.prepare(context), transaction.view
+        assert view is not None, "the transaction has begun"
+        if prepared.kind != "read" or prepared.mode is not Mode.RUN or prepared.in_transactions:
             return False
-        self._old_ids, self._due_at = None, inf
-        return True
+        if prepared.is_parallel and type(context.request) is Begin:  # all servers take its parts
+            return False
+        if not view.root.schema.shared:
+            return True
+        root = restricted(view.root, self.executor.restrictions(transaction), writes=False)
+        return not may_search_heap_index(prepared, root)
 
-    # ----------------------------------------------------------------- twice a second
+    def _go_on(self, context: RequestContext, has_state: bool) -> None:
+        executor, request, transaction = self.executor, context.request, context.transaction
+        assert transaction is not None, "it was found"
+        try:
+            executor.guard.check(request)
+            if isinstance(request, requests.Pull | requests.Discard):
+                executor.pull(context, self._transactions.cursor(context.gateway, request.cursor))
+                return
+            transaction.check_not_aborted()
+            executor.guard.check_same_user(request, transaction.request)
+            if type(request) is requests.Commit:
+                assert transaction.view is not None, "it has begun"
+                executor.reply(context, context.reply(Status.DONE, transaction.view.index))
+                return
+            is_fit = self._prepare(context, transaction)
+        except Exception as error:
+            executor.fail(context, error)
+            return
+        if transaction.may_write:
+            is_fit &= has_state
+        elif context.bound is not None and context.bound.writes:
+            is_fit = True  # it fails, as anywhere in read mode
+        if is_fit:
+            executor.scheduler.short(self._run_short, context)
+        elif reply := self._decline(context):
+            executor.reply(context, reply)
 
-    def _on_tick(self, tick: Tick) -> None:
+    def _run_short(self, context: RequestContext) -> Reply | None:
+        if context.request.size <= limits.SHORT_REQUEST_BYTES_MAX:
+            reply = self.executor.run_here(context, short=True)
+            if reply is None or reply.status is not Status.DECLINED:
+                return self._unless_lacking(context, reply)
+        self._note_long(context)
+        self.executor.scheduler.long(self._run_long, context)
+        return None
+
+    def _run_long(self, context: RequestContext) -> Reply | None:
+        return self._unless_lacking(context, self.executor.run_here(context))
+
+    def _note_long(self, context: RequestContext) -> None:
+        """Tell the gateway that a statement takes long, and the server that it may take memory."""
+        self._reply(context.gateway, [context.reply(Status.RUNNING).answering(context.request)])
+        self._watch_held(context)
+        if not self._is_borrowing:
+            self._report(is_borrowing=True)
+
+    def _watch_held(self, context: RequestContext) -> None:
+        if self._held_due == inf and context.transaction and not context.transaction.autocommit:
+            self._held_due = context.received + HELD_SECONDS
+
+    def _unless_lacking(self, context: RequestContext, reply: Reply | None) -> Reply | None:
+        """Decline a statement that has lacked memory, a thread or an index, as a server may not."""
+        if reply is None or reply.status is not Status.FAILED:
+            self._watch_held(context)
+            return reply
+        return self._decline(context) if reply.head.startswith(_TRANSIENT) else reply
+
+    def _decline(self, context: RequestContext) -> Reply | None:
+        """The reply that declines a statement; None if it was sent, and leaves results open."""
+        transaction = context.transaction
+        assert transaction is not None, "it was opened"
+        if type(context.request) is Begin:
+            return context.reply(Status.DECLINED)
+        reply = moving.describe(context)
+        if not transaction.cursors:
+            return reply
+        transaction.running = None
+        self._reply(context.gateway, [reply.answering(context.request)])
+        return None
+
+    # ----------------------------------------------------------------- the state
+
+    def _update(self) -> None:
+        """Give the executor the follower's state. Users and functions never go back in time."""
+        replica, executor = self.follower.replica, self.executor
+        executor.databases = databases = replica.databases
+        if replica.applied_index <= self._executor_index:
+            return
+        self._executor_index = replica.applied_index
+        if self._functions != replica.functions:
+            self._functions = replica.functions
+            executor.set_functions(databases, replica.functions)
+        if databases.directory is not self._directory:
+            self._directory = databases.directory
+            for transaction in self._transactions.all():
+                _follow_directory(transaction.database, databases)
+            executor.set_directory(databases.directory)
+        executor.set_users(replica.users, replica.applied_index)
+
+    # ----------------------------------------------------------------- reports
+
+    def _on_tick(self, tick: messages.Tick) -> None:
         now, lacking = self._clock(), self._lacking
-        self._server_index = max(self._server_index, tick.applied)
-        while lacking and lacking[0][1] <= self.follower.replica.applied_index:
+        while lacking and lacking[0][1] <= self._executor_index:
             lacking.popleft()
         if lacking and now - lacking[0][0] >= BEHIND_SECONDS:
             self._is_current = False
             lacking.clear()
-        lacking.append((now, tick.applied))
-        if not self._is_current:
-            with self._lock:
-                declined, self._waiting = self._waiting, []
-            for start in declined:
-                self._decline(start)
+        lacking.append((now, tick.committed))
         self._report()
-        self._worker.submit(partial(self._sweep, tick))
+        self._links.submit(partial(self._sweep, tick))
 
-    def _report(self) -> None:
-        process = self.executor.runtime.process_memory
-        own_bytes = process.resident_bytes() - process.shared_bytes
-        with self._lock:
-            jobs = [(session, one.job) for session, one in self._sessions.items()]
-        shown = {session: job.shown() for session, job in jobs if job is not None}
-        self._send(Report(self._is_current, own_bytes, shown))
+    def _report(self, *, is_borrowing: bool = False) -> None:
+        executor, transactions = self.executor, self._transactions.all()
+        process = executor.runtime.process_memory
+        running = sum(one.stage is Stage.RUNNING for one in transactions)
+        self._is_borrowing = is_borrowing or running > 0 or any(t.cursors for t in transactions)
+        if not is_borrowing:  # or the server would take each short wait for a constant load
+            self._running = running
+        read_seconds, totals = executor.query_log.drain()
+        report = messages.Report(
+            self._links.endpoints,
+            self._is_current,
+            process.resident_bytes() - process.shared_bytes,
+            len(transactions),
+            self._running,
+            self._is_borrowing,
+            self._held,
+            self._backup_count,
+            read_seconds,
+            totals,
+        )
+        self._send(report)
 
-    def _sweep(self, tick: Tick) -> None:
-        self._lacks_checkpoint = False
-        self._open_checkpoint()
-        memory, databases = self.executor.memory, self.follower.replica.databases
-        shared_bytes = self.executor.runtime.process_memory.shared_bytes
+    def _report_held(self, now: float) -> None:
+        """Name the states of the older explicit transactions to the server, if some are new."""
+        held, self._held_due = set[tuple[int, int]](), inf
+        for one in self._transactions.all():
+            if one.view is not None and not one.autocommit:
+                if now - one.began_at >= HELD_SECONDS:
+                    held.add((one.database.record.number, one.view.index))
+                else:
+                    self._held_due = now + HELD_SECONDS
+        is_news, self._held = not held.issubset(self._held), sorted(held)
+        if is_news:
+            self._report(is_borrowing=self._is_borrowing)
+
+    def _sweep(self, tick: messages.Tick) -> None:
+        executor, now, self._has_ticked = self.executor, self._clock(), True
+        self._following.sweep(tick.committed)
+        self._transactions.sweep(now)
+        executor.query_log.sweep(now)
+        self._report_held(now)
+        memory, databases = executor.memory, self.follower.replica.databases
+        shared_bytes = executor.runtime.process_memory.shared_bytes
         memory.limit_bytes = int((tick.memory_bytes_max + shared_bytes) / QUERIES_PART)
-        in_use = {transaction.database for transaction in self.executor.transactions.all()}
+        in_use = {one.database for one in self._transactions.all() if one.view or one.cursors}
         if len(databases.open) > limits.OPEN_DATABASES_MIN:
-            databases.close_idle(self._clock(), in_use)
+            databases.close_idle(now, in_use)
         old_ids = {id(database) for database in in_use if not _belongs(database, databases)}
-        if old_ids != self._old_ids:
-            self._old_ids = old_ids
-            self._update_executor()
+        if old_ids != self._old_ids or databases is not self._collected:
+            self._old_ids, self._collected = old_ids, databases
             memory.release()  # databases refer to one another, so only the collector frees them
         memory.sweep(self.follower.replica.applied_index)
-        self._begin_waiting()
 
 
 def _belongs(database: Database, databases: Databases) -> bool:
     return database in (databases.system, databases.get(database.record.number))
+
+
+def _follow_directory(database: Database, databases: Databases) -> None:
+    """Give a database of an earlier checkpoint its present record, or mark it as dropped."""
+    if database.record is not databases.system.record and not _belongs(database, databases):
+        record = databases.directory.numbered(database.record.number)
+        database.record, database.dropped = record or database.record, record is None
+
+
+_HANDLERS: dict[type[Request], Callable[[Reader, RequestContext], None]] = {
+    requests.Begin: Reader._open,
+    requests.Backup: Reader._open,
+    requests.Run: Reader._resume,
+    requests.Pull: Reader._resume,
+    requests.Discard: Reader._resume,
+    requests.Commit: Reader._resume,
+    requests.Rollback: Reader._roll_back,
+    requests.Cancel: Reader._cancel,
+    requests.ShowTransactions: Reader._inform,
+    requests.Terminate: Reader._inform,
+}

@@ -1,4 +1,4 @@
-"""How many readers a server should have, from the machine's cores and from its long reads."""
+"""How many readers a server should have, from the machine's cores and from its reads."""
 
 from __future__ import annotations
 
@@ -6,19 +6,23 @@ import os
 from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
-from math import ceil
+from math import ceil, inf
 from pathlib import Path
 
 from rayft.actors.platform.process_memory import cgroup_folders
 
-__all__ = ["Demand", "readers_max", "usable_cores"]
+__all__ = ["Demand", "gateways_wanted", "readers_max", "usable_cores"]
 
 # Where a server may have so many readers, one runs without any load: for the first long read.
 PLENTY = 4
-# The weight of one look in the average number of long reads that run at a time.
+# The weight of one look in the average number of readers that reads would keep busy.
 WEIGHT = 0.25
 # So much of that average gets no reader. It is more than one look at one read can add.
 SLACK = 0.3
+# Small reads get another reader when each is busy with them for this part of its time.
+BUSY_PART = 0.6
+# A gateway takes about a third of a typical small read's processor time, and none of a long one's.
+CORES_PER_GATEWAY = 4
 # A reader is kept for so long after it was last needed.
 KEPT_SECONDS = 300.0
 
@@ -39,21 +43,33 @@ def _quotas(root: Path) -> Iterator[int]:
                 yield quota // period
 
 
+def gateways_wanted(cores: int, servers: int, readers: int | None = None) -> int:
+    """The gateway processes of each of a machine's ``servers``, beside so many ``readers``."""
+    return max(cores // servers // CORES_PER_GATEWAY, (readers or 0) // 2, 1)
+
+
 def readers_max(cores: int, servers: int) -> int:
-    """The most readers for each of a machine's ``servers``, which leave gateways one core."""
-    return max((cores - 1) // servers - 1, 0)
+    """The most readers for each of a machine's ``servers``, which leave gateways their cores."""
+    gateways = gateways_wanted(cores, servers)
+    return max((cores - 1) // servers - gateways, 0)
 
 
 class Demand:
-    """Turns regular looks at the number of running long reads into a number of readers."""
+    """Turns regular looks at the reads of a server and its readers into a number of readers."""
 
     def __init__(self) -> None:
         self._average = 0.0
+        self._looked = -inf, 0.0  # the time, and ``read_seconds`` then
         self._peaks: deque[tuple[float, int]] = deque()  # when, and how many; fewer towards the end
 
-    def wanted(self, running: int, most: int, now: float) -> int:
-        """Take one look into account, and return how many of at ``most`` readers are wanted."""
-        self._average += WEIGHT * (running - self._average)
+    def wanted(self, running: int, read_seconds: float, most: int, now: float) -> int:
+        """Take one look into account, and return how many of at ``most`` readers are wanted.
+
+        ``running`` long reads run now, and the small ones have taken ``read_seconds`` so far.
+        """
+        (then, before), self._looked = self._looked, (now, read_seconds)
+        busy = (read_seconds - before) / max(now - then, 0.001) / BUSY_PART
+        self._average += WEIGHT * (running + busy - self._average)
         needed, peaks = ceil(self._average - SLACK), self._peaks
         while peaks and peaks[-1][1] <= needed:
             peaks.pop()

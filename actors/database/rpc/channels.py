@@ -49,7 +49,7 @@ from rayft.actors.database.rpc.message_order import Unacknowledged
 from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.rpc.replies import Reply, lost_replies
 
-__all__ = ["Channels", "Mailbox", "receive_frames"]
+__all__ = ["Channels", "Mailbox", "frame_cutter"]
 
 
 LOOPBACK = "127.0.0.1"
@@ -137,6 +137,11 @@ class Channels:
     """A server's direct connections to other servers and to gateways.
 
     Any thread may call all methods. ``resend`` takes the replies whose channel has broken.
+    A reader listens in the same way, with its server's ``secret``.
+
+    Args:
+        serve_reader: takes the connection of the reader with a number, and must release it.
+        gateway_closed: is told the key of a gateway whose channel has ended.
     """
 
     def __init__(
@@ -145,15 +150,19 @@ class Channels:
         mailbox: Mailbox,
         poller: Poller,
         resend: Callable[[int, Sequence[Reply]], None],
+        *,
+        secret: bytes = b"",
+        serve_reader: Callable[[int, Connection], None] = lambda _, one: one.release(),
+        gateway_closed: Callable[[int], None] = lambda _: None,
     ) -> None:
         self._server_id = server_id
         self._mailbox = mailbox
         self._poller = poller
         self._resend = resend
-        self.secret = secrets.token_bytes(SECRET_BYTES)
+        self.secret = secret or secrets.token_bytes(SECRET_BYTES)
         self._switchboard: Bridge | None = None
-        # Takes the connection of the reader with a number, and must release it.
-        self.serve_reader: Callable[[int, Connection], None] = lambda _, one: one.release()
+        self._serve_reader = serve_reader
+        self._gateway_closed = gateway_closed
         self.endpoints: tuple[str, ...] = ()
         self._peers: dict[int, Connection] = {}  # channels that this server has opened
         self._wanted: dict[int, bytes] = {}  # secrets of the servers to which there should be one
@@ -331,9 +340,9 @@ class Channels:
                 if stranger in self._strangers:
                     self._strangers.remove(stranger)
         if greeting.caller is Caller.SERVER:
-            self._poller.add(connection, _cutter(self._take_from_server), connection.release)
+            self._poller.add(connection, frame_cutter(self._take_from_server), connection.release)
         elif greeting.caller is Caller.READER:
-            self.serve_reader(greeting.sender, connection)
+            self._serve_reader(greeting.sender, connection)
         elif self._switchboard is not None and greeting.caller is Caller.BRIDGE:
             try:
                 self._switchboard[0](connection)
@@ -382,29 +391,15 @@ class Channels:
         def ended() -> None:
             if self._gateways.get(key) is channel:
                 del self._gateways[key]
+                self._gateway_closed(key)
             for replies in channel.broke():
                 self._resend(key, replies)
             connection.release()
 
-        self._poller.add(connection, _cutter(take), ended)
+        self._poller.add(connection, frame_cutter(take), ended)
 
 
-def receive_frames(
-    connection: Connection, take: Callable[[Frame], None], ended: Callable[[], None] = lambda: None
-) -> None:
-    """Pass a connection's frames to ``take`` until it ends or is malformed, then release it."""
-    take_bytes = _cutter(take)
-    try:
-        while (data := connection.receive()) and take_bytes(data):
-            pass
-    finally:
-        try:
-            ended()
-        finally:
-            connection.release()
-
-
-def _cutter(take: Callable[[Frame], None]) -> Callable[[bytes], bool]:
+def frame_cutter(take: Callable[[Frame], None]) -> Callable[[bytes], bool]:
     """A function that passes a stream's frames to ``take``, and returns False if one is garbage."""
     reader = FrameReader()
 

@@ -14,6 +14,7 @@ it from them::
     0xD9 memory        data bytes u64, limit bytes u64, index u64
     0xDA empty entry   index u64
     0xDB repair        MessagePack (``repair_messages.py``)
+    0xDC views wanted  of each view: database i64, index u64
     0xDF parts         MessagePack (``part_notes.py``)
 
 Notes may be lost, doubled or late, as all messages between servers; whoever needs one asks again.
@@ -42,13 +43,14 @@ __all__ = [
     "MemoryRoom",
     "Note",
     "SendNote",
+    "ViewsWanted",
     "decode_note",
     "encode_note",
     "is_note",
 ]
 
 _DIGEST, _WANTED, _CHUNK, _DISK, _ASKED, _ANSWERED, _CONNECTED, _KIND, _MEMORY = range(0xD1, 0xDA)
-_ENTRY, _REPAIR = 0xDA, 0xDB
+_ENTRY, _REPAIR, _VIEWS = 0xDA, 0xDB, 0xDC
 _REPAIR_DECODER: msgpack.Decoder[RepairNote] = msgpack.Decoder(RepairNote)
 _PARTS, _PARTS_DECODER = 0xDF, msgpack.Decoder(PartNote)
 _DIGEST_FORM = struct.Struct("<BQ16s")
@@ -60,6 +62,7 @@ _ASKED_FORM = struct.Struct("<BII")
 _ANSWERED_FORM = struct.Struct("<BI4xQ")
 _CONNECTED_HEAD = struct.Struct("<BQB")
 _CONNECTED_FORM = struct.Struct("<IQ")  # of each server
+_VIEW_FORM = struct.Struct("<qQ")
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +161,13 @@ class KindWanted:
     witness: bool
 
 
+@dataclass(frozen=True, slots=True)
+class ViewsWanted:
+    """A note to the leader that the sender has readers, with the states of their transactions."""
+
+    views: tuple[tuple[int, int], ...]  # the number of a database, and a log index
+
+
 Note = (
     DigestFound
     | ImageWanted
@@ -169,6 +179,7 @@ Note = (
     | FreshnessTold
     | Connected
     | KindWanted
+    | ViewsWanted
     | RepairNote
     | PartNote
 )
@@ -213,6 +224,8 @@ def encode_note(note: Note) -> bytes:
             return head + b"".join(_CONNECTED_FORM.pack(*server) for server in note.servers)
         case KindWanted():
             return bytes((_KIND, note.witness))
+        case ViewsWanted():
+            return bytes((_VIEWS,)) + b"".join(_VIEW_FORM.pack(*view) for view in note.views)
         case _:
             return bytes((_REPAIR,)) + msgpack.encode(note)
 
@@ -244,6 +257,8 @@ def decode_note(data: bytes) -> Note:
         if data[0] == _CHUNK:
             _, index, term, offset, total = _CHUNK_FORM.unpack_from(data)
             return ImageChunk(index, term, offset, total, data[_CHUNK_FORM.size :])
+        if data[0] == _VIEWS:
+            return ViewsWanted(tuple(_VIEW_FORM.iter_unpack(data[1:])))
         if data[0] == _REPAIR:
             return _REPAIR_DECODER.decode(data[1:])
         if data[0] == _PARTS:

@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from rayft.actors.database.rpc.requests import Request
 
-__all__ = ["ANSWERS", "SUCCESSES", "Reply", "Status", "lost_replies"]
+__all__ = ["ANSWERS", "SUCCESSES", "ReaderList", "Reply", "Status", "lost_replies"]
 
 
 class Status(IntEnum):
@@ -31,8 +31,10 @@ class Status(IntEnum):
     ABSENT = 6  # to Outcome and Settle: the write was not committed, and never will be
     FORGOTTEN = 7  # to Outcome and Settle: the write is too long ago to tell
     LOST = 8  # the server has answered, but could not keep the answer
-    DECLINED = 9  # to a Begin with ``only_if_small``: another server is to run the statement
+    DECLINED = 9  # by a reader, or to ``only_if_small``: another server is to run the statement
     ABORTED = 10  # unasked: the server has ended the open transaction with this id
+    RUNNING = 11  # before a reader's answer: the statement is not small, and has begun to run
+    READERS = 12  # unasked, after WatchReaders: ``body`` is a ``ReaderList`` as MessagePack
 
 
 SUCCESSES = frozenset((Status.DONE, Status.MORE, Status.PARTIAL))
@@ -61,6 +63,13 @@ class Reply(Struct, array_like=True, gc=False):
         """Address this reply to one sending of a request, and return it."""
         self.attempt = request.attempt
         return self
+
+
+class ReaderList(Struct, array_like=True):
+    """A server's readers: where each listens, and whether it takes new transactions."""
+
+    server_id: int
+    readers: list[tuple[tuple[str, ...], bool]]
 
 
 def lost_replies(replies: Iterable[Reply]) -> list[Reply]:

@@ -58,6 +58,7 @@ __all__ = [
     "TokenUser",
     "Unknown",
     "Vouch",
+    "WatchReaders",
 ]
 
 # The ``staleness_ms_max`` of a read that takes whatever its server has, however old it is.
@@ -136,11 +137,17 @@ class Begin(StateRequest, kw_only=True, tag=1):
     gateway_address: str = ""
     only_if_small: bool = False  # the server answers DECLINED if the statement may take long
     catalog_only: bool = False  # the client is in read mode: only projections may be changed
+    # For a transaction that goes on here after it has begun in a reader: its id there, by which
+    # clients know it, and what the reader has said of it (``readers/moving.py``).
+    first_id: int = 0
+    moved: bytes = b""
 
     @property
     def size(self) -> int:
         statement = self.statement
-        return 0 if statement is None else len(statement.query) + len(statement.parameters)
+        if statement is None:
+            return 0
+        return len(statement.query) + len(statement.parameters) + len(self.moved)
 
 
 class _WithStatement(Request, kw_only=True, tag=-2):
@@ -284,6 +291,10 @@ class Vouch(Request, kw_only=True, tag=24):
     server: int
     server_term: int
     leader: int
+
+
+class WatchReaders(Request, tag=25):
+    """Have a server on this machine name its readers from now on, by ``Status.READERS``."""
 
 
 # --- Databases ------------------------------------------------------------------------------------

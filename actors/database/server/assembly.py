@@ -27,7 +27,7 @@ from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.parts.in_server import ServerParts
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.fleet import Fleet
-from rayft.actors.database.readers.link import NewReader
+from rayft.actors.database.readers.link import ReaderLauncher
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import Sender
 from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, SendNote
@@ -128,7 +128,7 @@ class Surroundings(Runtime):
     new_engine: NewEngine = Engine
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     neighbours: NeighbourFiles | None = None  # saved graphs of vector indexes
-    new_reader: NewReader | None = None  # None: this server can have no reader actors
+    reader_launcher: ReaderLauncher | None = None  # None: this server can have no reader actors
     part_threads: PartThreads | None = None  # None: this server runs every read in one piece
     cores: int = 1  # that the servers of this machine may use together
 
@@ -416,11 +416,11 @@ class Assembly(Keeper):
         self.reclaimer = Reclaimer(self.machine_thread, around.clock)
         self._scrubber = Scrubber(self.snapshots.blocks, around.spawn, around.clock, around.fail)
         self.log_thread = LogThread(self.wal, self.snapshots, mailbox, self.machine_thread.install)
-        self._build_loop(identity)
         has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
-        new_reader = around.new_reader if has_files else None
-        self.fleet = Fleet(self.machine, self.snapshots, new_reader, around.cores)
-        self.dispatcher = Dispatcher(self.machine, inform)
+        launcher, reply = around.reader_launcher if has_files else None, self._links.reply
+        self.fleet = Fleet(self.machine, self.core, self.snapshots, launcher, reply, around.cores)
+        self._build_loop(identity)
+        self.dispatcher = Dispatcher(self.machine, inform, self.fleet)
 
     def _build_parts(self) -> ServerParts:
         return ServerParts(
@@ -490,6 +490,7 @@ class Assembly(Keeper):
             dismiss=self._around.dismiss,
             become=self._become,
             on_parts=self.parts.relay.deliver,
+            post=self.fleet.post,
         )
 
     # ----------------------------------------------------------------- state_machine.host.Host
@@ -567,6 +568,7 @@ class Assembly(Keeper):
         """End the transactions of a gateway whose process has ended. Any thread may call this."""
         self.mailbox.requests.submit(partial(self.mailbox.forget, gateway))
         self.mailbox.requests.submit(partial(self.executor.transactions.close_clients, gateway))
+        self.fleet.forget(gateway)
         self.post(GatewayGone(gateway))
 
     def _advance(self) -> None:

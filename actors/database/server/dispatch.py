@@ -20,6 +20,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import chain
 from typing import Any
 
 from msgspec import structs
@@ -39,6 +40,8 @@ from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.past.space import limit_of, used_bytes
 from rayft.actors.database.past.states import State
+from rayft.actors.database.readers.fleet import Fleet
+from rayft.actors.database.readers.moving import adopt
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, Request, StateRequest
@@ -48,10 +51,13 @@ from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.user_registry import identity, shown_users
 from rayft.actors.database.state_machine.without_graph.quarantine import QuarantinedMachine
+from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND, ROW
 from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.raft.messages import PeerBusy
 from rayft.bolt import status as codes
+from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
+from rayft.bolt.packstream import unpack
 from rayft.graph.branches.sharing import own_bytes
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
@@ -78,8 +84,11 @@ class Dispatcher:
     ``inform`` answers RaftInfo, StorageInfo and Restart.
     """
 
-    def __init__(self, machine: StateMachine, inform: Callable[[Request], Reply]) -> None:
+    def __init__(
+        self, machine: StateMachine, inform: Callable[[Request], Reply], fleet: Fleet | None = None
+    ) -> None:
         self._machine = machine
+        self._fleet = fleet
         self._executor = machine.executor
         self._transactions = machine.executor.transactions
         self._inform = inform
@@ -182,6 +191,8 @@ class Dispatcher:
     def _way_of(self, context: RequestContext) -> Callable[[RequestContext, View], Any] | None:
         """How a transaction goes on once it has a view; None if it goes to the writer instead."""
         request: Any = context.request
+        if request.moved:
+            return partial(adopt, self._executor, self._machine.kept_views)
         if not (request.autocommit and self._prepare_writes(context)):
             return self._begin_in_past if context.position else self._executor.begin
         if request.read_only:
@@ -292,26 +303,55 @@ class Dispatcher:
 
         self._read(context, lambda *_: machine.host.submit(answer))
 
-    def _show_transactions(self, context: RequestContext) -> Reply:
-        rows = running_transactions.transaction_rows(self._executor, context.request)
-        return _packed(context, rows)
+    def _with_readers(self, context: RequestContext, answer: Callable[[list[Any]], Any]) -> None:
+        """Ask the readers what a request asks, and reply with what ``answer`` makes of that."""
 
-    def _query_statistics(self, context: RequestContext) -> Reply:
+        def reply(replies: list[Reply]) -> None:
+            values = [unpack(one.body, 0, RESULTS)[0] for one in replies]
+            self._executor.reply(context, _packed(context, answer(values)))
+
+        if self._fleet is None:
+            reply([])
+        else:
+            self._fleet.ask_all(context.request, reply)
+
+    def _show_transactions(self, context: RequestContext) -> None:
+        def answer(of_readers: list[Any]) -> list[Any]:
+            own = running_transactions.transaction_rows(self._executor, context.request)
+            # One that has moved here may still have results in its reader.
+            rows = chain(*of_readers, own)
+            return list({row[ROW.index("transaction")]: row for row in rows}.values())
+
+        self._with_readers(context, answer)
+
+    def _query_statistics(self, context: RequestContext) -> None:
         request, executor = context.request_as(requests.QueryStatistics), self._executor
-        if request.reset:
-            executor.query_log.reset()
-        may_see = partial(executor.guard.may, request, PrivilegeAction.SHOW_TRANSACTION)
-        return _packed(context, executor.query_log.totals(executor.databases, may_see))
+
+        def answer(_: list[Any]) -> Any:  # the readers have reported their totals by now
+            if request.reset:
+                executor.query_log.reset()
+            may_see = partial(executor.guard.may, request, PrivilegeAction.SHOW_TRANSACTION)
+            return executor.query_log.totals(executor.databases, may_see)
+
+        self._with_readers(context, answer)
 
     def _terminate(self, context: RequestContext) -> None:
         request = context.request_as(requests.Terminate)
         found = running_transactions.terminate(self._executor, request, request.names)
 
-        def answer() -> None:
-            outcomes = {name: running_transactions.outcome(one) for name, one in found.items()}
-            self._executor.reply(context, _packed(context, outcomes))
+        def answer(outcomes: dict[str, str], of_readers: list[Any]) -> dict[str, str]:
+            ended = (name for name in chain(*of_readers) if outcomes[name] == NOT_FOUND)
+            return outcomes | dict.fromkeys(ended, ENDED)
 
-        self._machine.host.submit(answer)
+        def ask_readers() -> None:
+            outcomes = {name: running_transactions.outcome(one) for name, one in found.items()}
+            self._with_readers(context, partial(answer, outcomes))
+
+        self._machine.host.submit(ask_readers)
+
+    def _watch_readers(self, context: RequestContext) -> None:
+        if self._fleet is not None:
+            self._fleet.watch(context.gateway)
 
     # ----------------------------------------------------------------- other requests
 
@@ -326,17 +366,14 @@ class Dispatcher:
             place = LogPlace(state.last_index, replica.applied_term, replica.cluster_id)
             self._backups.begin(context, place, replica.format, state.root)
 
-        def offer(context: RequestContext, view: View) -> None:
-            here = partial(self._machine.host.submit, begin)
+        def on_view(context: RequestContext, view: View) -> None:
             if context.position:
                 self._with_past(context, begin_in_past)
-            elif (hand_over := self._executor.hand_over) is None:
-                here()
             else:
-                hand_over(context, view.index, here)
+                self._machine.host.submit(begin)
 
         self._transactions.open(context)
-        self._read(context, offer)
+        self._read(context, on_view)
 
     def _command(self, context: RequestContext) -> None:
         self._require_graph()
@@ -425,10 +462,21 @@ class Dispatcher:
         database = self._machine.replica.database if is_system else context.database
         return _packed(context, database.record.language)
 
-    def _storage_info(self, context: RequestContext) -> Reply:
+    def _storage_info(self, context: RequestContext) -> Reply | None:
         self._bind_loosely(context)
         context.request.database = context.database.name
-        return self._inform(context.request)
+        if self._fleet is None or not self._fleet.links:
+            return self._inform(context.request)
+
+        def inform(context: RequestContext) -> Reply:
+            try:
+                return self._inform(context.request)
+            except Exception as error:
+                return failure(context.request, error)
+
+        short = self._executor.scheduler.short
+        self._fleet.ask_all(requests.QueryStatistics(), lambda _: short(inform, context))
+        return None
 
     def _show_users(self, context: RequestContext) -> None:
         def answer(context: RequestContext, view: View) -> None:
@@ -537,6 +585,7 @@ _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | No
     requests.EraseDeletedData: Dispatcher._erase,
     requests.Administer: Dispatcher._administer,
     requests.Vouch: Dispatcher._vouch,
+    requests.WatchReaders: Dispatcher._watch_readers,
     requests.Backup: Dispatcher._backup,
     requests.BackupLog: Dispatcher._command,
     requests.Restore: Dispatcher._command,

@@ -174,6 +174,7 @@ class RaftServer:
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
         on_parts: takes the notes about parts of reads.
+        post: is called before any effect of the core's steps, with the newly committed entries.
     """
 
     def __init__(
@@ -188,10 +189,11 @@ class RaftServer:
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
         on_parts: Callable[[PartNote], None] = lambda note: None,
+        post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:
         self.core = core
         self.unarchived: RaftLog | None = None  # see ``committed_entries.unarchived_log``
-        self._become, self._on_parts = become, on_parts
+        self._become, self._on_parts, self._post = become, on_parts, post
         self._log = log
         self._machine = machine
         self._network = network
@@ -232,6 +234,8 @@ class RaftServer:
             self._drain()
         if self._committed is not core.log.membership:
             self._note_committed()
+        if self._news:  # a tick, which renews the only voter's lease
+            self._post(())
         return self._news
 
     def was_removed(self, server_id: int) -> bool:
@@ -363,6 +367,7 @@ class RaftServer:
             self._carry_out(ready)
 
     def _carry_out(self, ready: Ready) -> None:
+        self._post(ready.committed)
         if ready.soft_state is not None:
             self._news = True
             self._machine.role_changed(ready.soft_state)

@@ -7,7 +7,7 @@ import sys
 import threading
 from collections.abc import Sequence
 from contextlib import suppress
-from math import inf
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
@@ -20,12 +20,18 @@ from rayft.actors.base.logs import configure_logs, log
 from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
-from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.readers.board import open_board
 from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.rpc.channels import Channels, frame_cutter
+from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.dial import dial
-from rayft.actors.database.rpc.frames import Caller, FrameKind, FrameReader, Greeting, encode_frame
-from rayft.actors.database.server.mailbox import Finish, Lane, Mailbox
+from rayft.actors.database.rpc.frames import Caller, Frame, FrameKind, Greeting, encode_frame
+from rayft.actors.database.rpc.poller import Poller
+from rayft.actors.database.rpc.replies import Reply
+from rayft.actors.database.server.mailbox import Mailbox, RunStep
+from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.platform.process_memory import RealMemory
 from rayft.graph.storage.base.copies import COPIES
@@ -40,6 +46,8 @@ NICENESS = 3
 # Of strings and lists that were decoded from mapped files. A server keeps more, but every reader
 # would have a copy. A scan of more strings than this takes about half as long again.
 DECODED_BYTES_MAX = 4 * 2**20
+# The pause between two acknowledgements of the gateways' requests that have no reply.
+ACKNOWLEDGE_SECONDS = 1.0
 
 
 class ReaderActor:
@@ -51,17 +59,19 @@ class ReaderActor:
         module_path: Sequence[str],
         slot: int,
         channel: tuple[Sequence[str], bytes, int],
+        board: str,
         server_id: int,
         directory: str,
         settings: QuerySettings,
     ) -> None:
-        """Connect to the server, and serve it from now on.
+        """Connect to the server, and serve it and its gateways from now on.
 
         Args:
             version: the server's. Raises ``RayftError`` if this process has another one.
             module_path: the server's, where users' functions find their modules.
             slot: the number in the name of the log file.
             channel: the server's endpoints and secret, and its number for this reader.
+            board: the path of the server's board; empty if it has none.
         """
         if version != installed_version():
             raise RayftError(
@@ -77,55 +87,87 @@ class ReaderActor:
         connection = dial(endpoints, secret, Greeting.new(Caller.READER, number))
         if connection is None:
             raise RayftError("the reader cannot connect to its server")
-        reader = _assemble(connection, Path(directory), settings)
-        threading.Thread(target=_receive, args=(connection, reader), daemon=True).start()
+        _Process(connection, server_id, secret, Path(directory), board, settings).start()
         log.info("reader started", pid=os.getpid())
 
 
-def _assemble(connection: Connection, directory: Path, settings: QuerySettings) -> Reader:
-    threads, pid = QueryThreads(_fail), os.getpid()
-    runtime = Runtime(run_reads=threads.submit, process_memory=RealMemory())
+class _Process:
+    """A reader's loop, which is a server's with one lane. It is the reader's ``ReaderLinks``."""
 
-    def send(data: bytes) -> None:
-        if not connection.send(encode_frame(FrameKind.READER, pid, 0, data)):
-            connection.close()
+    def __init__(
+        self,
+        server: Connection,
+        server_id: int,
+        secret: bytes,
+        directory: Path,
+        board: str,
+        settings: QuerySettings,
+    ) -> None:
+        self._server, self._pid = server, os.getpid()
+        self._poller = Poller()
+        self._mailbox = Mailbox(self._poller.wake)
+        self._lane = self._mailbox.requests
+        self._channels = Channels(
+            server_id,
+            self._mailbox,
+            self._poller,
+            lambda *_: None,  # a gateway gives up a reader whose channel has broken
+            secret=secret,
+            gateway_closed=lambda gateway: self.submit(partial(self._forget, gateway)),
+        )
+        self._threads = QueryThreads(_fail)
+        runtime = Runtime(
+            run_reads=self._threads.submit,
+            query_load=self._threads.load,
+            process_memory=RealMemory(),
+        )
+        disk, engines = FileDisk(directory), engine_with_tasks()
+        self._reader = Reader(disk, open_board(board), settings, runtime, self, engines)
 
-    reader = Reader(FileDisk(directory), settings, runtime, send, _new_worker, engine_with_tasks())
-    SPARE_MEMORY.has_room = reader.executor.memory.can_spare
-    DECODED.bytes_max = COPIES.bytes_max = DECODED_BYTES_MAX
-    threads.start()
-    return reader
+    def start(self) -> None:
+        SPARE_MEMORY.has_room = self._reader.executor.memory.can_spare
+        DECODED.bytes_max = COPIES.bytes_max = DECODED_BYTES_MAX
+        self._threads.start()
+        self._channels.listen("", 0)
+        self._poller.add(self._server, frame_cutter(self._receive), partial(os._exit, 0))
+        mailbox, ended = self._mailbox, threading.Event()
+        ServerLoop(mailbox, self._poller, self._turn, self._tick, _fail, ended).start()
 
+    @property
+    def endpoints(self) -> tuple[str, ...]:
+        return self._channels.endpoints
 
-def _new_worker(finish: Finish) -> Lane:
-    """A lane that a thread of its own works off."""
-    woken = threading.Semaphore(0)
-    mailbox = Mailbox(woken.release)
-    mailbox.tick_at = inf
+    def submit(self, task: Task) -> None:
+        self._lane.submit(task)
 
-    def follow() -> None:
-        try:
-            while True:
-                if seconds := mailbox.fall_asleep():
-                    woken.acquire(timeout=min(seconds, threading.TIMEOUT_MAX))
-                mailbox.note_awake()
-                mailbox.machine.run(finish)
-        except BaseException as error:
-            _fail(error)
+    def send(self, data: bytes) -> None:
+        if not self._server.send(encode_frame(FrameKind.READER, self._pid, 0, data)):
+            self._server.close()
 
-    threading.Thread(target=follow, name="follower", daemon=True).start()
-    return mailbox.machine
+    def reply(self, gateway: int, replies: Sequence[Reply]) -> None:
+        self._channels.reply(gateway, replies)
 
+    def _receive(self, frame: Frame) -> None:
+        self._reader.receive(frame.message)
 
-def _receive(connection: Connection, reader: Reader) -> None:
-    frames = FrameReader()
-    try:
-        while data := connection.receive():
-            for frame in frames.feed(data):
-                reader.receive(frame.message)
-    except BaseException as error:
-        _fail(error)
-    os._exit(0)
+    def _tick(self) -> None:
+        self._channels.sweep()
+        self._mailbox.tick_at = self._mailbox.clock() + ACKNOWLEDGE_SECONDS
+
+    def _turn(self, run_step: RunStep) -> bool:
+        lane = self._lane
+        is_due = lane.due <= self._mailbox.clock() and lane.take()
+        return not is_due or run_step(lane, self._finish)
+
+    def _finish(self) -> float:
+        for gateway, messages in self._mailbox.take_messages().items():
+            for message in messages:
+                self._reader.submit(gateway, decode_requests(message))
+        return self._reader.finish()
+
+    def _forget(self, gateway: int) -> None:
+        self._mailbox.forget(gateway)
+        self._reader.forget(gateway)
 
 
 def _fail(error: BaseException) -> NoReturn:

@@ -21,13 +21,15 @@ import ray
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.rpc.channels import Channels, receive_frames
+from rayft.actors.database.readers.board import Board, shared_board
+from rayft.actors.database.rpc.channels import Channels, frame_cutter
 from rayft.actors.database.rpc.connection import Connection
 from rayft.actors.database.rpc.frames import Frame, FrameKind, encode_frame
+from rayft.actors.database.rpc.poller import Poller
 from rayft.actors.database.server.reader_actor import ReaderActor
 from rayft.actors.platform.placement import on_node
 
-__all__ = ["ReaderLauncher"]
+__all__ = ["ActorLauncher"]
 
 
 class _Process:
@@ -54,41 +56,54 @@ class _Process:
             self.connection.close()
 
 
-class ReaderLauncher:
-    """Starts the readers of one server. It is a ``NewReader``, for one thread at a time."""
+class ActorLauncher:
+    """Starts the readers of one server. It is a ``ReaderLauncher``, for one thread at a time.
+
+    ``channels`` returns the server's, once it listens.
+    """
 
     def __init__(
-        self, server_id: int, directory: Path, settings: QuerySettings, channels: Channels
+        self,
+        server_id: int,
+        directory: Path,
+        settings: QuerySettings,
+        poller: Poller,
+        channels: Callable[[], Channels],
     ) -> None:
         self._arguments = server_id, str(directory), settings
         self._channels = channels
+        self._poller = poller
         self._numbers = count(1)
         self._processes: dict[int, _Process] = {}
         self._slots: set[int] = set()  # in use; each has a log file of its own
-        channels.serve_reader = self._serve
 
-    def __call__(self, receive: Callable[[bytes], None], ended: Callable[[], None]) -> _Process:
+    def new_board(self) -> Board | None:
+        return shared_board()
+
+    def start(
+        self, board: Board | None, receive: Callable[[bytes], None], ended: Callable[[], None]
+    ) -> _Process:
         number, process = next(self._numbers), _Process(receive, ended)
         slot = next(slot for slot in count(1) if slot not in self._slots)
         self._processes[number] = process
         self._slots.add(slot)
-        arguments = number, slot, process
+        arguments = number, slot, process, "" if board is None else board.path
         try:
             threading.Thread(target=self._keep, args=arguments, name="actor", daemon=True).start()
         except RuntimeError:  # the system allows no more; the fleet gives up on a silent reader
             self._forget(number, slot)
         return process
 
-    def _keep(self, number: int, slot: int, process: _Process) -> None:
+    def _keep(self, number: int, slot: int, process: _Process, board: str) -> None:
         """Create the actor, and hold its handle until it is stopped: Ray ends it after that."""
         try:
             node = ray.get_runtime_context().get_node_id()
             actor: Any = ray.remote(ReaderActor)
             options = {"max_restarts": 0, "enable_task_events": False, **on_node(node)}
             handle = actor.options(**options).remote()
-            channel = self._channels.endpoints, self._channels.secret, number
+            channel = self._channels().endpoints, self._channels().secret, number
             call = handle.start.remote(
-                installed_version(), sys.path, slot, channel, *self._arguments
+                installed_version(), sys.path, slot, channel, board, *self._arguments
             )
             while not process.stopped.is_set():
                 if ray.wait([call], timeout=1.0)[0]:
@@ -105,7 +120,7 @@ class ReaderLauncher:
         del self._processes[number]
         self._slots.remove(slot)
 
-    def _serve(self, number: int, connection: Connection) -> None:
+    def serve(self, number: int, connection: Connection) -> None:
         """Pass on a reader's messages until it ends. Each frame's number is its process id."""
         process = self._processes.get(number)
         if process is None or process.stopped.is_set():
@@ -120,5 +135,6 @@ class ReaderLauncher:
         def ended() -> None:
             process.pid = 0
             process.ended()
+            connection.release()
 
-        receive_frames(connection, take, ended)
+        self._poller.add(connection, frame_cutter(take), ended)

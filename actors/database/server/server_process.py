@@ -50,7 +50,7 @@ from rayft.actors.database.server.administration_server import (
 from rayft.actors.database.server.assembly import Assembly, Surroundings
 from rayft.actors.database.server.info import raft_info, restarting, server_status, storage_info
 from rayft.actors.database.server.mailbox import Mailbox
-from rayft.actors.database.server.reader_launcher import ReaderLauncher
+from rayft.actors.database.server.reader_launcher import ActorLauncher
 from rayft.actors.database.server.server_loop import ServerLoop
 from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
@@ -123,11 +123,19 @@ class ServerProcess:
             self._directory.begin_alone()
         self._poller = Poller()
         self._mailbox = Mailbox(self._poller.wake)
+        launcher = ActorLauncher(
+            settings.server_id,
+            self._directory.path,
+            settings.queries,
+            self._poller,
+            lambda: self._channels,
+        )
         self._channels = Channels(
             settings.server_id,
             self._mailbox,
             self._poller,
             lambda *kept: self._transport.reply(*kept),
+            serve_reader=launcher.serve,
         )
         self._transport = Transport(
             settings.server_id,
@@ -155,9 +163,7 @@ class ServerProcess:
             dismiss=lambda peer: self._transport.dismiss(peer, _left_text(peer)),
             new_engine=engine_with_tasks(),
             neighbours=NeighbourFiles(self._directory.path / "neighbours"),
-            new_reader=ReaderLauncher(
-                settings.server_id, self._directory.path, settings.queries, self._channels
-            ),
+            reader_launcher=launcher,
             cores=usable_cores(),
         )
         self._assembly = Assembly(

@@ -29,6 +29,7 @@ from rayft.actors.database.rpc.peer_messages import (
     MemoryRoom,
     Note,
     SendNote,
+    ViewsWanted,
 )
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commands import CommandQueue
@@ -37,6 +38,7 @@ from rayft.actors.database.state_machine.divergence import DigestWatch, Divergen
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
 from rayft.actors.database.state_machine.expiry import Expiry
 from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.kept_views import KeptViews
 from rayft.actors.database.state_machine.log_archiving import LogArchiving
 from rayft.actors.database.state_machine.log_commands import DigestAsked
 from rayft.actors.database.state_machine.own_writes import OwnWrites
@@ -76,6 +78,7 @@ class StateMachine:
         self.host = host
         self._clock = runtime.clock
         self.reading = Reading(replica, executor, host)
+        self.kept_views = KeptViews(replica, executor)
         self.writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(replica, executor, self.writer)
         self.expiry = Expiry(replica, executor, self.own_writes, self.writer.long_writes)
@@ -290,6 +293,7 @@ class StateMachine:
         for database in oldest:
             database.locks.sweep(now)
         databases = self.replica.databases
+        self.kept_views.sweep(now, oldest)
         databases.forget_conflicts(oldest)
         self.close_idle(now)
 
@@ -318,6 +322,15 @@ class StateMachine:
             self.reading.on_leader_index(note)
         elif isinstance(note, EmptyEntryWanted):
             self.writer.extend_log(note.index)
+        elif isinstance(note, ViewsWanted):
+            self.kept_views.want(note.views)
+
+    def want_views(self, wanted: ViewsWanted) -> None:
+        """Have the leader, which may be this server, keep views for this server's readers."""
+        if self.replica.soft_state.leader == self.host.server_id:
+            self.kept_views.want(wanted.views)
+        else:
+            self._tell_leader(wanted)
 
     def ask_for_entry(self, index: int) -> None:
         """Ask the leader, which may be this server, to make the log reach ``index``."""

@@ -16,6 +16,7 @@ from typing import Any, TypeVar
 
 import neo4j
 from little_cluster import LittleCluster, Server
+from reader_cluster import connect_reader
 
 from rayft.actors.base import formats
 from rayft.actors.database.auth.authentication_settings import (
@@ -186,7 +187,12 @@ class BoltCluster:
         for server_id, server in self.cluster.servers.items():
             send = partial(self._send, server_id)
             self.routers[server_id] = Router(
-                server_id, send, self._loop, replication_timeout_s=20.0, key=server_id
+                server_id,
+                send,
+                self._loop,
+                replication_timeout_s=20.0,
+                key=server_id,
+                connect=partial(connect_reader, self.routers, server_id),
             )
             self._lives[server_id] = Introduction(
                 "server", server_id, 1, server, format=formats.NEWEST

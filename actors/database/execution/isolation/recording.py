@@ -18,7 +18,7 @@ A serializable transaction must always be able to run again. At the snapshot lev
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from math import inf
 from random import Random
 from typing import Any, cast
@@ -55,9 +55,9 @@ from rayft.graph.storage.writes.conflict_keys import (
     rekeying_steps,
     unique_keys,
 )
-from rayft.graph.values.temporal.values import Moment
+from rayft.graph.values.temporal.values import NANOS_PER_DAY, UNIX_EPOCH_ORDINAL, Moment
 
-__all__ = ["Recording", "Written"]
+__all__ = ["SHORT_STATEMENTS_MAX", "Answered", "Recording", "Written", "nanoseconds"]
 
 # What keeping a statement takes besides its text and parameters.
 STATEMENT_BYTES = 1_024
@@ -87,7 +87,6 @@ class _Statement(Struct):
     generated: bool = False
     counters: Counters | None = None
     told: Reply | SentRows | None = None  # its reply, if that has all rows and is small
-    is_elsewhere: bool = False  # a reader actor has its result
     ends: tuple[int, int] = (0, 0)  # of its steps and merged steps in the write set
 
     def parameters(self) -> dict[str, Any]:
@@ -102,6 +101,18 @@ class _Statement(Struct):
             self.told.add(told.rows, told.body)
         assert isinstance(self.told, SentRows), "it was answered"
         return self.told
+
+
+class Answered(Struct, array_like=True):
+    """A statement that a reader has answered, as it travels to the leader."""
+
+    request: Statement
+    now_ns: int | None
+    seed: str  # in hexadecimal digits; empty if it has drawn none
+    generated: bool
+    count: int  # these three as in ``SentRows``
+    has_more: bool | None
+    digest: bytes
 
 
 class _LazyRandom(Struct):
@@ -239,7 +250,6 @@ class Recording:
     ``work`` runs them on the transaction's present state.
     """
 
-    has_moved = False  # to a newer state
     only_gds_writes = True  # all statements work on projections alone
     _last: _Statement  # the one that has run, and is not answered yet
     _obstacle = ""
@@ -256,9 +266,10 @@ class Recording:
         query_limits: QueryLimits,
         runtime: Runtime,
         serializable: bool,
+        began: Moment | None = None,
     ) -> None:
         self.serializable = serializable
-        self.began = runtime.now()
+        self.began = began or runtime.now()
         self._engine = engine
         self._inputs = _Inputs(allocator, runtime)
         self._limits = query_limits
@@ -307,9 +318,7 @@ class Recording:
         statement.ids, statement.counters = inputs.taken, result.counters
         return result
 
-    def keep(
-        self, request_id: int, whole: Reply | None = None, *, is_elsewhere: bool = False
-    ) -> SentRows | None:
+    def keep(self, request_id: int, whole: Reply | None = None) -> SentRows | None:
         """Keep the last statement, which is about to be answered. Raises ``LimitError``.
 
         Unless its ``whole`` reply is given, the caller enters the rows into what is returned.
@@ -335,19 +344,43 @@ class Recording:
         if whole is None:
             columns_max = inf if self.serializable else COLUMN_ROWS_MAX
             statement.told = SentRows(DIALECTS[sent.dialect], columns_max)
-            statement.is_elsewhere = is_elsewhere
             self._cursors[request_id] = len(self._statements) - 1
         return statement.rows() if whole is None or len(whole.body) > KEPT_BYTES_MAX else None
 
-    def rows_of(self, request_id: int) -> SentRows | None:
-        """What ``keep`` has returned for a request, if the statement is still kept."""
-        place = self._cursors.get(request_id)
-        return None if place is None else self._statements[place].rows()
+    def answered(self, unanswered: Statement | None) -> list[Answered]:
+        """The kept statements, which have only read, without one whose first rows have failed."""
+        return [
+            Answered(
+                one.request,
+                None if one.now is None else nanoseconds(one.now),
+                "" if one.seed is None else f"{one.seed:x}",
+                one.generated,
+                one.rows().count,
+                one.rows().has_more,
+                one.rows().digest(),
+            )
+            for one in self._statements
+            if one.request is not unanswered
+        ]
+
+    def adopt(self, statements: Iterable[tuple[Prepared, Answered]], obstacle: str) -> None:
+        """Keep statements that were answered elsewhere, before any runs here."""
+        self._obstacle = obstacle
+        for number, (prepared, one) in enumerate(statements, 1):
+            seed = int(one.seed, 16) if one.seed else None
+            self._last = _Statement(prepared, one.request, one.now_ns, seed, (), one.generated)
+            if (rows := self.keep(-number)) is not None:
+                rows.count, rows.has_more, rows.is_open = one.count, one.has_more, False
+                rows.foreign_digest = one.digest
+
+    def verify(self) -> None:
+        """Run all kept statements again on the same state. Raises as ``move_to`` does."""
+        self._move(self.written.root, only_if_small=False, runs_all=True)
 
     def note_outside_effect(self) -> None:
         """Note that a statement is about to do what must not be repeated.
 
-        Raises ``ConflictError`` if this is a repetition, since a reader actor reports no effects.
+        Raises ``ConflictError`` if this is a repetition.
         """
         if not self.serializable:
             self._obstacle = _OUTSIDE
@@ -362,8 +395,6 @@ class Recording:
         for statement in map(self._statements.__getitem__, self._cursors.values()):
             if not statement.rows().is_comparable:
                 return "one of its results is too large to be compared"
-            if statement.is_elsewhere and statement.rows().is_open:
-                return "one of its results has not been read to the end"
         return self._obstacle
 
     def check_movable(self) -> None:
@@ -393,10 +424,11 @@ class Recording:
         finally:
             self._is_replaying = False
 
-    def _move(self, root: Root, only_if_small: bool) -> bool:
+    def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
         work, statements = self._begin(root), self._statements
         written, runs, changes, merged = Written(root, work), [], None, None
-        if len(statements) > SHORT_STATEMENTS_MAX and self._limits.restrictions is None:
+        is_long = len(statements) > SHORT_STATEMENTS_MAX
+        if is_long and self._limits.restrictions is None and not runs_all:
             changes = Changes.between(self.written.root, root, len(statements))
         affected = len(statements) if changes is None else self._last_affected(changes)
         for place, statement in enumerate(statements):
@@ -419,7 +451,7 @@ class Recording:
             work.write_set.extend(WriteSet(whole.steps[:steps], whole.merged[:merges]))
             written = self.written.go_on(root, work, (steps, merges))
             self._saved = merged, steps
-        self.work, self.written, self.has_moved = work, written, True
+        self.work, self.written = work, written
         return True
 
     def _last_affected(self, changes: Changes) -> int:
@@ -480,6 +512,13 @@ class Recording:
         except (GraphError, BoltError) as error:
             raise _conflict(number, statement, "fail") from error
         return result
+
+
+def nanoseconds(moment: Moment) -> int:
+    """A time of day in nanoseconds since 1970."""
+    if isinstance(moment, int):
+        return moment
+    return int((moment.to_ordinal() - UNIX_EPOCH_ORDINAL) * NANOS_PER_DAY + moment.time().ticks)
 
 
 def _joined(keys: list[tuple[ConflictKeys, ConflictKeys]]) -> tuple[ConflictKeys, ConflictKeys]:

@@ -35,6 +35,7 @@ class SentRows(Struct):
     is_comparable: bool = True
     # The same result in a newer state, without the rows that were sent. Its cursor goes on with it.
     successor: Result | None = None
+    foreign_digest: bytes = b""  # if another process has sent the rows
     _records: bytes = b""
     _digest: blake2b | None = None
 
@@ -56,6 +57,9 @@ class SentRows(Struct):
         self._records = b""
         return self._digest
 
+    def digest(self) -> bytes:
+        return self.foreign_digest or self._hashed().digest()
+
     def are_first_of(self, result: Result) -> bool:
         """Whether ``result`` would have told the client the same. Takes those rows from it."""
         other, batches = SentRows(self.dialect), result.chunks()
@@ -72,4 +76,4 @@ class SentRows(Struct):
         result.pass_through(lambda later: chain(rest, later))
         if other.count != self.count or self.has_more not in (None, bool(rest)):
             return False
-        return other._hashed().digest() == self._hashed().digest()
+        return other.digest() == self.digest()

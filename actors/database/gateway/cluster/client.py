@@ -59,6 +59,7 @@ class Client:
     connector: str = "bolt"  # or "http", for the Query API
     agent: str = ""  # what its driver calls itself
     connected: float = 0.0  # seconds since 1970
+    reader: int = 0  # the id of the reader that was last asked for it (``readers.py``)
     close: Callable[[], None] | None = None  # ends the connection at once
 
     def act_as(self, impersonated: str | None, now: float) -> None:

@@ -31,13 +31,15 @@ from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, Quer
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.database_names import DatabaseNames
+from rayft.actors.database.gateway.cluster.readers import ReaderPlace, Readers
 from rayft.actors.database.gateway.cluster.routing_table import routing_table
 from rayft.actors.database.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
-from rayft.actors.database.gateway.cluster.suspects import Suspects
+from rayft.actors.database.gateway.cluster.suspects import ReaderSuspects, Suspects
 from rayft.actors.database.gateway.cluster.view import ClusterView
 from rayft.actors.database.rpc.replies import ANSWERS, Reply, Status
 from rayft.actors.database.rpc.requests import (
     Administer,
+    Backup,
     Begin,
     Commit,
     Outcome,
@@ -60,6 +62,10 @@ AVOID_SECONDS = 1.0
 LEADER_READS_MAX = 2
 # While a request waits for a leader, it checks its deadline so often.
 POLL_SECONDS = 0.25
+# A reader has so long to answer a first statement, or to say that it is long.
+READER_SECONDS = 0.25
+# A statement that only a reader may run waits so long for one.
+NEW_READER_SECONDS = 5.0
 
 
 class Answer(Struct, gc=False):
@@ -88,6 +94,8 @@ class Delivery:
         # The ids of explicit transactions that are open, and that their servers have not aborted.
         self.open_transactions: set[int] = set()
         self.database_names = DatabaseNames()
+        self.readers = Readers(view)
+        self.reader_suspects = ReaderSuspects()
         self._clock = view.clock
         self._timeout = replication_timeout_s
         self._ids = itertools.count(1)
@@ -215,6 +223,65 @@ class Delivery:
         finally:
             self._release(request)
 
+    def offer(self, client: Client, request: Begin | Backup) -> Steps[Answer | None]:
+        """Have a reader of this machine answer a read; return None if a server is to.
+
+        Raises ``NotLeader`` or ``GraphError`` if readers have died under its statement.
+        """
+        readers, suspects, statement = self.readers, self.reader_suspects, request.statement
+        assert statement is not None, "a reader begins no transaction without a statement"
+        began, deadline = self._clock(), self._admit(request)
+        lost: ReaderPlace | None = None
+        try:
+            while True:
+                if self._terminated:
+                    self._check_not_terminated(request)
+                if suspects and lost and lost.introduction not in self.view.introductions():
+                    suspects.note_answer(request, began)  # it has only ended with its server
+                is_suspect = bool(suspects) and suspects.keeps_from_servers(statement, began)
+                reader = readers.choose(statement, must_leave=is_suspect or type(request) is Backup)
+                if reader is None:
+                    if not is_suspect:
+                        return None
+                    yield self._retry(began + NEW_READER_SECONDS, error_texts.READER_LOST)
+                    continue
+                client.reader = reader.id
+                ask = self._ask(client, reader.id, 0, request, deadline)
+                ask.deadline = min(deadline, self._clock() + READER_SECONDS)
+                ask.patience = deadline - ask.deadline
+                try:
+                    reply = yield from self._ask_reader(reader, ask)
+                except ServerLost:
+                    lost, began = reader, self._clock()
+                    continue
+                except TimeoutError:
+                    reply = Reply(request.id, Status.NOT_LEADER)
+                if reply.status in ANSWERS:
+                    return Answer(reply, reader.id, 0)
+                self._check_not_terminated(request)
+                readers.note_refusal(reader, statement, reply)
+                return None
+        finally:
+            self._release(request)
+
+    def _ask_reader(self, reader: ReaderPlace, ask: Ask) -> Steps[Reply]:
+        """Perform a step to a reader, and keep track of the statements that it calls long."""
+        request, suspects = ask.request, self.reader_suspects
+        try:
+            reply: Reply = yield ask
+        except ServerLost:
+            if request.id in reader.running:
+                suspects.note_death(request, reader.id, self._clock())
+            raise
+        finally:
+            was_long = request.id in reader.running
+            reader.running.discard(request.id)
+        if (statement := getattr(request, "statement", None)) is not None:
+            self.readers.note_answer(statement, was_long=was_long)
+        if suspects:
+            suspects.note_answer(request, self._clock())
+        return reply
+
     def ask(
         self,
         client: Client,
@@ -234,9 +301,12 @@ class Delivery:
         if seconds is not None:
             deadline = self._clock() + seconds
         try:
-            reply: Reply = yield self._ask(client, server, term, request, deadline)
+            ask = self._ask(client, server, term, request, deadline)
+            if server < 0:
+                return (yield from self._ask_reader(self.readers[server], ask))
+            reply: Reply = yield ask
         except ServerLost as lost:
-            if request.attempt:  # otherwise it was never sent
+            if request.attempt and server > 0:  # without an attempt it was never sent
                 self._lost(request, server, term, lost)
             raise
         finally:
@@ -338,7 +408,7 @@ class Delivery:
         self, client: Client, server: int, term: int, request: Request, deadline: float
     ) -> Ask:
         """Make the step that sends a request once. Raises ``ServerLost`` if the server is gone."""
-        if server not in self.view.servers:
+        if server not in self.view.servers and server not in self.readers:
             raise ServerLost
         request.term, request.acknowledged = term, next(iter(self._open))
         request.login, request.connection = client.login.number, client.number

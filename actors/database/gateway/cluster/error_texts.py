@@ -94,6 +94,10 @@ ISOLATED = (
     "Nothing was done; use another server."
 )
 TERMINATED = "The transaction was terminated. Nothing of it was done."
+READER_LOST = (
+    "The reader process that ran this query has ended, and another one is being started. Nothing "
+    "of the transaction was done; run it again in a moment."
+)
 NO_ANSWER = "The server did not answer in time. Nothing of the transaction was done."
 TIMED_OUT = (
     "The transaction was open for longer than its timeout and was closed. Nothing of it was done. "

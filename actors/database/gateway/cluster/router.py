@@ -13,11 +13,13 @@ from functools import partial
 from math import inf
 from typing import Any, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, msgpack
 
+from rayft.actors.base import formats
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.readers import ReaderChannel, ReaderPlace
 from rayft.actors.database.gateway.cluster.request_batcher import RequestBatcher
 from rayft.actors.database.gateway.cluster.steps import (
     AnswerLost,
@@ -29,8 +31,8 @@ from rayft.actors.database.gateway.cluster.steps import (
 )
 from rayft.actors.database.gateway.cluster.view import ClusterView, Server
 from rayft.actors.database.rpc.introduction import Introduction
-from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import Release, Request
+from rayft.actors.database.rpc.replies import ReaderList, Reply, Status
+from rayft.actors.database.rpc.requests import Release, Request, WatchReaders
 from rayft.actors.raft.ready import Role
 
 __all__ = ["Router"]
@@ -38,10 +40,12 @@ __all__ = ["Router"]
 T = TypeVar("T")
 # Takes the result of a step, or its error.
 Resume = Callable[[Any], None]
+# Connects to a server's reader at its endpoints. The last argument is called when that has ended.
+Connect = Callable[[Introduction, tuple[str, ...], Callable[[], None]], ReaderChannel]
 
 # A deposed leader may still answer for so long before the new leader is asked.
 GRACE_SECONDS = 0.05
-_ABORTED, _LOST = Status.ABORTED, Status.LOST  # members of an enumeration are slow to look up
+_LOST = Status.LOST  # members of an enumeration are slow to look up
 
 
 class _Waiting(Struct):
@@ -56,7 +60,8 @@ class _Waiting(Struct):
 class Router:
     """Sends the requests of the gateway of server ``home`` to all servers.
 
-    ``send`` takes a message for a server, and raises if it cannot be sent.
+    ``send`` takes a message for a server, and raises if it cannot be sent. Without ``connect``,
+    no reader is asked.
     """
 
     def __init__(
@@ -68,6 +73,7 @@ class Router:
         replication_timeout_s: float,
         queries: QuerySettings = DEFAULT_QUERIES,
         key: int = 0,
+        connect: Connect | None = None,
     ) -> None:
         self.view = ClusterView(home, loop.time, key)
         self.delivery = Delivery(self.view, replication_timeout_s, queries)
@@ -75,6 +81,9 @@ class Router:
         # The address for Python handles, their secret, and the certificate if they need one.
         self.access = ("", "", "")
         self._send = send
+        self._connect = connect
+        self._readers = self.delivery.readers
+        self._reader_ids = itertools.count(-1, -1)
         self._loop = loop
         self._outboxes: dict[Server, RequestBatcher] = {}
         self._attempts = itertools.count(1)
@@ -92,7 +101,8 @@ class Router:
             self._pauses[resume] = step, self._loop.call_later(step.seconds, self._wake, resume)
             return
         assert isinstance(step, Ask)
-        server, request = self.view.servers[step.server], step.request
+        server = (self.view.servers if step.server > 0 else self._readers)[step.server]
+        request = step.request
         request.attempt = next(self._attempts)
         self._waiting[request.id] = _Waiting(step, request.attempt, server, resume)
         server.waiting += 1
@@ -128,29 +138,70 @@ class Router:
             steps.close()
 
     def server_of(self, request: Request) -> int:
-        """The server whose answer to a request is awaited; 0 if no server has it."""
+        """The server whose answer to a request is awaited, or its reader's; 0 if none has it."""
         waiting = self._waiting.get(request.id)
-        return 0 if waiting is None else waiting.ask.server
+        return 0 if waiting is None else waiting.server.introduction.server_id
 
     def notify(self, request: Request, server_id: int = 0) -> None:
-        """Send a request that has no reply to one server, or to all."""
+        """Send a request that has no reply to one server or reader, or to all servers."""
         request.id = self.delivery.new_id()
-        for number, server in self.view.servers.items():
-            if server_id in (0, number):
-                self._outboxes[server].put(request, urgent=type(request) is not Release)
+        if not server_id:
+            for server in self.view.servers.values():
+                self._outboxes[server].put(request)
+        elif one := self.view.servers.get(server_id) or self._readers.get(server_id):
+            self._outboxes[one].put(request, urgent=type(request) is not Release)
+
+    def watch_readers(self, server_id: int) -> None:
+        """Have a server of this machine name its readers."""
+        if self._connect and self.view.has_format(server_id, formats.READER_TRANSACTIONS):
+            self.notify(WatchReaders(), server_id)
 
     # ----------------------------------------------------------------- news
 
     def on_replies(self, replies: list[Reply]) -> None:
         """Pass each reply of a server's message to the step that waits for it."""
         for reply in replies:
-            if reply.status is _ABORTED:
-                self.delivery.open_transactions.discard(reply.id)
+            if reply.status > _LOST and self._is_notice(reply):
                 continue
             waiting = self._waiting.get(reply.id)
             if waiting is None or waiting.attempt != reply.attempt:
                 continue  # the request was abandoned, or has been sent again since
             self._end(waiting, AnswerLost() if reply.status is _LOST else reply)
+
+    def _is_notice(self, reply: Reply) -> bool:
+        """Act on a reply if it is one that ends no step, and return whether it is."""
+        if reply.status is Status.ABORTED:
+            self.delivery.open_transactions.discard(reply.id)
+        elif reply.status is Status.READERS:
+            self._on_readers(msgpack.decode(reply.body, type=ReaderList))
+        elif reply.status is not Status.RUNNING:
+            return False
+        elif (waiting := self._waiting.get(reply.id)) and waiting.attempt == reply.attempt:
+            assert isinstance(waiting.server, ReaderPlace), "only readers say this"
+            waiting.server.running.add(reply.id)
+            waiting.ask.deadline += waiting.ask.patience
+        return True
+
+    def _on_readers(self, listed: ReaderList) -> None:
+        """Connect to a server's new readers. One is lost only when its connection ends."""
+        server, readers = self.view.servers.get(listed.server_id), self._readers
+        if server is None or self._connect is None:
+            return
+        takes_reads, introduction = dict(listed.readers), server.introduction
+        for reader in readers.values():
+            if reader.introduction is introduction:
+                reader.takes_reads = takes_reads.pop(reader.endpoints, False)
+        for endpoints in filter(takes_reads.get, takes_reads):
+            number = next(self._reader_ids)
+            channel = self._connect(introduction, endpoints, partial(self._lose_reader, number))
+            new = ReaderPlace(introduction, id=number, endpoints=endpoints, channel=channel)
+            readers[number] = new
+            self._outboxes[new] = RequestBatcher(self._loop, channel.send, self._lose)
+        readers.arrange()
+
+    def _lose_reader(self, number: int) -> None:
+        if self._readers.pop(number, None) is not None:
+            self._drop_lost_servers()
 
     def meet(self, newcomer: Introduction) -> bool:
         """Record a server or gateway that has introduced itself, and return whether it is new."""
@@ -161,6 +212,8 @@ class Router:
             self._outboxes[server] = RequestBatcher(self._loop, send, self._lose)
             self._drop_lost_servers()
             self._loop.call_soon(self._wake_for_leader)
+            if newcomer.server_id == self.view.home:
+                self.watch_readers(newcomer.server_id)
         return True
 
     def lose(self, gone: Introduction) -> None:
@@ -202,7 +255,13 @@ class Router:
             self._end(waiting, ServerLost())
 
     def _drop_lost_servers(self) -> None:
-        for server in self._outboxes.keys() - self.view.servers.values():
+        readers, servers = self._readers, self.view.servers
+        for reader in list(readers.values()):
+            server = servers.get(reader.introduction.server_id)
+            if server is None or server.introduction is not reader.introduction:
+                readers.pop(reader.id).channel.close()
+        readers.arrange()
+        for server in self._outboxes.keys() - {*servers.values(), *readers.values()}:
             self._outboxes.pop(server).close()
         for waiting in [w for w in self._waiting.values() if w.server not in self._outboxes]:
             self._end(waiting, ServerLost())
@@ -225,6 +284,8 @@ class Router:
     def _expire(self) -> None:
         now = max(self._loop.time(), self._timer_at)
         for waiting in [w for w in self._waiting.values() if w.ask.deadline <= now]:
+            if waiting.ask.server < 0:  # the reader may yet begin what a server is to run now
+                self.notify(Release(transaction=waiting.ask.request.id), waiting.ask.server)
             self._end(waiting, TimeoutError())
         self._set_timer(min((w.ask.deadline for w in self._waiting.values()), default=inf))
 

@@ -11,6 +11,7 @@ import asyncio
 import socket
 import ssl
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 from rayft.actors.base.logs import log
@@ -33,7 +34,7 @@ from rayft.actors.database.rpc.frames import (
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.message_order import Sender
 
-__all__ = ["ServerChannel"]
+__all__ = ["ReaderSocket", "ServerChannel"]
 
 
 # The pauses between attempts to connect.
@@ -103,7 +104,7 @@ class _Protocol(asyncio.Protocol):
         self._transport.write(encode_frame(FrameKind.REQUESTS, number, self._number, message))
 
     def acknowledge(self) -> None:
-        if self._reader is not None and self._unacknowledged_bytes:
+        if self._reader is not None and self._unacknowledged_bytes and not self.ended.done():
             self._unacknowledged_bytes = 0
             self._transport.write(encode_frame(FrameKind.ACKNOWLEDGEMENT, 0, self._number))
 
@@ -231,3 +232,31 @@ class ServerChannel:
             opened.close()
             raise
         return protocol
+
+
+class ReaderSocket(ServerChannel):
+    """A channel to one of a server's readers, which has the server's secret.
+
+    No Ray call stands in for it, and it is not opened again: ``ended`` is called instead.
+    """
+
+    def __init__(
+        self,
+        key: int,
+        server: Introduction,
+        endpoints: tuple[str, ...],
+        stream: int,
+        replied: Callable[[bytes], None],
+        ended: Callable[[], None],
+    ) -> None:
+        self._ended = ended
+        super().__init__(key, replace(server, endpoints=endpoints), stream, replied)
+
+    def _call(self, stream: int, number: int, message: bytes) -> None:
+        raise ConnectionError("the reader is not connected")
+
+    async def _keep_connected(self) -> None:
+        self._protocol = await self._connect()
+        if self._protocol is not None:
+            await self._watch(self._protocol)
+        self._ended()

@@ -32,6 +32,7 @@ class Ask(Step):
     request: Request
     deadline: float
     # Once the server has stepped down as the leader, the reply is awaited for so many seconds.
+    # A reader that says ``Status.RUNNING`` gets so many more.
     patience: float
 
 

@@ -16,16 +16,25 @@ from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-__all__ = ["Suspects"]
+__all__ = ["ReaderSuspects", "Suspects"]
 
 # As many as a gateway has under way; the oldest are forgotten first.
 SUSPECTS_MAX = 10_000
 # Longer than drivers go on with their retries (30 s), and than a statement runs by default.
 REMEMBERED_SECONDS = 900.0
+# For so long a statement under which a reader has died is kept away from servers.
+KEPT_AWAY_SECONDS = 120.0
 
 
 class Suspects(dict[int, tuple[Hashable, float]]):
     """The last server death under each statement and its time, by the statement's hash."""
+
+    refusal = (
+        "Two servers were lost, one after the other, while they were running this statement. It "
+        "may be the cause, so it is not sent to another one. Nothing of its transaction was done. "
+        "Look at the servers' logs, and at the memory that the statement needs and the functions "
+        "that it calls, before you run it again."
+    )
 
     def note_death(self, request: Request, death: Hashable, now: float) -> None:
         """Note that a request's server has died, and that nothing of the request was done.
@@ -39,13 +48,7 @@ class Suspects(dict[int, tuple[Hashable, float]]):
         key = hash((statement.query, statement.parameters))
         first, noted_at = self.get(key, (death, now))
         if first != death and now - noted_at < REMEMBERED_SECONDS:
-            raise GraphError(
-                "Two servers were lost, one after the other, while they were running this "
-                "statement. It may be the cause, so it is not sent to another one. Nothing of its "
-                "transaction was done. Look at the servers' logs, and at the memory that the "
-                "statement needs and the functions that it calls, before you run it again.",
-                code=codes.STATEMENT_EXECUTION_FAILED,
-            )
+            raise GraphError(self.refusal, code=codes.STATEMENT_EXECUTION_FAILED)
         self.pop(key, None)
         self[key] = death, now
         if len(self) > SUSPECTS_MAX:
@@ -58,6 +61,22 @@ class Suspects(dict[int, tuple[Hashable, float]]):
             del self[oldest]
         if (statement := _statement_of(request)) is not None:
             self.pop(hash((statement.query, statement.parameters)), None)
+
+
+class ReaderSuspects(Suspects):
+    """The same for the deaths of readers under long statements."""
+
+    refusal = (
+        "Two reader processes have ended, one after the other, while they were running this "
+        "statement, so it may be the cause. Nothing of its transaction was done. Look at the "
+        "readers' logs, and at the memory that the statement needs and the functions that it "
+        "calls, before you run it again."
+    )
+
+    def keeps_from_servers(self, statement: Statement, now: float) -> bool:
+        """Whether a reader has lately died under a statement."""
+        found = self.get(hash((statement.query, statement.parameters)))
+        return found is not None and now - found[1] < KEPT_AWAY_SECONDS
 
 
 def _statement_of(request: Request) -> Statement | None:

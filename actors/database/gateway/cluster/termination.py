@@ -26,7 +26,7 @@ def stop_retries(router: Router, names: Collection[str], user: str | None) -> di
     """
     delivery, wanted, found = router.delivery, set(names), {}
     for request in delivery.under_way():
-        name = transaction_name(router.view.key, request.id)
+        name = transaction_name(router.view.key, getattr(request, "first_id", 0) or request.id)
         client = router.clients.get(request.connection)
         if name in wanted and (user is None or (client and user and client.login.name == user)):
             delivery.terminate(request)

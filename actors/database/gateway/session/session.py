@@ -317,6 +317,8 @@ class Session:
         begin = transaction.begin
         if running or self._results or (begin.id and not begin.autocommit):
             self._notify(Cancel(connection=self.client.number))
+            if self.client.reader:
+                self._notify(Cancel(connection=self.client.number), self.client.reader)
         transaction.forget()
         self._results.clear()
         self._held = []

@@ -3,6 +3,9 @@
 Every statement of the graph runs in a ``Transaction``. The server hears of the transaction with its
 first statement. An autocommit transaction has no other, and that request commits it, too.
 
+A transaction begins in a reader if one takes it, and moves to the leader with the first statement
+that the reader declines (``readers/DESIGN.md``).
+
 The gateway keeps no rows. A ``Result`` only says where the next ones are, so a slow client holds
 memory nowhere but in the server's cursor.
 """
@@ -53,6 +56,7 @@ class Result(Struct):
 
     reply: Reply
     cursor: int = 0
+    server: int = 0  # that has the cursor; a reader keeps it when the transaction moves
     committed: bool = False  # the statement has written, and is committed
 
 
@@ -68,6 +72,7 @@ class Transaction:
         "_deadline",
         "_delivery",
         "_index",
+        "_left",
         "_metadata",
         "_notify",
         "_term",
@@ -88,7 +93,7 @@ class Transaction:
         delivery.check_open()
         self.begin = begin
         self.database = ""  # the real name of its database, once a server has begun it
-        self.server = 0  # the id of the server that has begun the transaction; 0 until then
+        self.server = 0  # the id of the server that has begun the transaction, or its reader; or 0
         self.used = False  # a statement has run on that server
         self._delivery = delivery
         self._client = client
@@ -97,6 +102,7 @@ class Transaction:
         self._term = 0  # the term in which that server must lead; 0 in read mode
         self._deadline = delivery.view.clock() + delivery.queries.seconds(begin.timeout_ms)
         self._index = 0  # the log index of the state that the transaction reads
+        self._left = 0  # the reader that it has moved from, if results are open there
         self._unwritten = False  # the server has said that there is nothing to commit
 
     def run(self, statement: Statement) -> Steps[Result]:
@@ -105,9 +111,13 @@ class Transaction:
         try:
             if not self.server:
                 reply = yield from self.open(statement)
-                return Result(reply, self.begin.id, reply.committed)
+                return Result(reply, self.begin.id, self.server, reply.committed)
             request = Run(transaction=self.begin.id, statement=statement)
-            return Result((yield from self._ask(request)), request.id)
+            reply = yield from self._ask(request, self.server)
+            if reply.status is not Status.DECLINED:
+                return Result(self._checked(reply), request.id, self.server)
+            reply = yield from self._move_to_leader(statement, reply)
+            return Result(reply, self.begin.id, self.server)
         except RequestFailed as error:
             if error.detail != CHANGES_CATALOG or not self.begin.read_only:
                 raise
@@ -119,24 +129,41 @@ class Transaction:
         begin.catalog_only = True
         return (yield from self.run(statement))
 
+    def _move_to_leader(self, statement: Statement, declined: Reply) -> Steps[Reply]:
+        """Go on at the leader with a statement that the transaction's reader has declined."""
+        begin = self.begin
+        self.forget()
+        self._left, self.server = self.server if declined.rows else 0, 0
+        begin.first_id, begin.moved = begin.id, declined.body
+        begin.read_only, begin.catalog_only = False, begin.read_only
+        return (yield from self.open(statement))
+
     def open(self, statement: Statement | None = None, *, away: bool = False) -> Steps[Reply]:
         """Have a server begin the transaction; with ``away``, a follower if there is one."""
         begin, delivery = self.begin, self._delivery
-        left = self._deadline - delivery.view.clock()
-        if left <= 0:
-            raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.TIMED_OUT)
-        begin.statement, begin.timeout_ms = statement, ceil(left * 1000)
-        if begin.autocommit and not begin.read_only:
-            answer = yield from delivery.write(self._client, begin)
-        else:
-            answer = yield from delivery.read(self._client, begin, away=away)
-        begin.statement = None  # its parameters may be large
+        begin.statement, answer = statement, None
+        if (delivery.readers or delivery.reader_suspects) and delivery.readers.may_take(begin):
+            begin.timeout_ms = self._ms_left()
+            answer = yield from delivery.offer(self._client, begin)
+        if answer is None:
+            begin.timeout_ms = self._ms_left()
+            if begin.autocommit and not begin.read_only:
+                answer = yield from delivery.write(self._client, begin)
+            else:
+                answer = yield from delivery.read(self._client, begin, away=away)
+        begin.statement, begin.moved = None, b""  # they may be large
         self.server = answer.server
         self.database = self._checked(answer.reply).database or DEFAULT_DATABASE
         if not begin.autocommit:
             self._term = 0 if begin.read_only else answer.term
             delivery.open_transactions.add(begin.id)
         return answer.reply
+
+    def _ms_left(self) -> int:
+        left = self._deadline - self._delivery.view.clock()
+        if left <= 0:
+            raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.TIMED_OUT)
+        return ceil(left * 1000)
 
     def move_to(self, database: str) -> Steps[None]:
         """Choose another database for a transaction in which no statement has run."""
@@ -153,9 +180,13 @@ class Transaction:
             bookmark=self.begin.bookmark,
             timeout_ms=self.begin.timeout_ms,
         )
-        answer = yield from self._delivery.read(self._client, request)
+        delivery, answer = self._delivery, None
+        if delivery.readers:
+            answer = yield from delivery.offer(self._client, request)
+        if answer is None:
+            answer = yield from delivery.read(self._client, request)
         self.server = answer.server
-        return Result(self._checked(answer.reply), request.id)
+        return Result(self._checked(answer.reply), request.id, self.server)
 
     def read_part(self, server: int, request: ReadPart) -> Steps[Result]:
         """Read a part of a query's rows in another transaction's snapshot, which ``server`` has."""
@@ -164,15 +195,15 @@ class Transaction:
             reply = yield from self._delivery.ask(self._client, request, server)
         except (ServerLost, TimeoutError):
             raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST) from None
-        return Result(self._checked(reply), request.id)
+        return Result(self._checked(reply), request.id, server)
 
     def fetch(self, result: Result, rows: int | None) -> Steps[Reply]:
         """Fetch up to ``rows`` more rows of a result: all for -1. None discards the rest."""
         cursor = result.cursor
+        request = Discard(cursor=cursor) if rows is None else Pull(cursor=cursor, rows=rows)
         try:
-            result.reply = yield from self._ask(
-                Discard(cursor=cursor) if rows is None else Pull(cursor=cursor, rows=rows)
-            )
+            reply = yield from self._ask(request, result.server)
+            result.reply = (self._checked if result.server == self.server else _succeeded)(reply)
         except (RequestFailed, NotDone) as error:
             if result.committed:
                 raise rows_lost() from error
@@ -217,21 +248,31 @@ class Transaction:
     def forget(self) -> None:
         """Drop what the gateway keeps of the transaction."""
         self._delivery.open_transactions.discard(self.begin.id)
+        if self._left:
+            self._notify(Release(transaction=self.begin.first_id), self._left)
+            self._left = 0
 
-    def _ask(self, request: Request) -> Steps[Reply]:
-        """Ask the server that has the transaction, and fail as soon as that server is lost."""
+    def _ask(self, request: Request, server: int) -> Steps[Reply]:
+        """Ask the server or reader that has the transaction, and fail as soon as it is lost."""
+        term = self._term if server > 0 else 0
         try:
-            reply = yield from self._delivery.ask(self._client, request, self.server, self._term)
+            return (yield from self._delivery.ask(self._client, request, server, term))
         except ServerLost:
+            if server < 0:
+                raise RequestFailed(codes.LEADER_SWITCH, error_texts.READER_LOST) from None
             raise leader_switched(read=self.begin.read_only) from None
         except TimeoutError:
             raise RequestFailed(codes.TRANSACTION_TIMED_OUT, error_texts.NO_ANSWER) from None
-        return self._checked(reply)
 
     def _checked(self, reply: Reply) -> Reply:
         self._index, self._unwritten = reply.index, reply.unwritten
-        if reply.status in SUCCESSES:
-            return reply
-        if reply.status is Status.FAILED:
-            raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
-        raise NotLeader(error_texts.NO_LEADER)
+        return reply if reply.status in SUCCESSES else _succeeded(reply)
+
+
+def _succeeded(reply: Reply) -> Reply:
+    """Return a reply, or raise its error."""
+    if reply.status in SUCCESSES:
+        return reply
+    if reply.status is Status.FAILED:
+        raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
+    raise NotLeader(error_texts.NO_LEADER)

@@ -34,6 +34,7 @@ OTHERS = {
         epoch is_checked _time_ms _command_after _last_compared""",
     "of a write that is under way": """
         dangling pending staged restore_parts check _fragments _gathered _led""",
+    "of open transactions, or kept for a second for them": "replaced_views",
     "it changes the graph": "steps merged",
     "it changes the captured changes": "capture log_settings",
     "of the whole cluster, with limits of its own and no property values": """

@@ -9,10 +9,11 @@ from typing import Any
 
 import pytest
 from little_cluster import GATEWAY, Server
-from reader_cluster import ReaderCluster, rows_of, run_by_readers
+from reader_cluster import ClientTransaction, Pending, ReaderCluster, rows_of
 
 from rayft.actors.base import limits
 from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.databases.changes import (
     AlterDatabase,
     CreateBranch,
@@ -20,31 +21,37 @@ from rayft.actors.database.databases.changes import (
     DropDatabase,
     encode_change,
 )
-from rayft.actors.database.readers import handover, sizing
+from rayft.actors.database.gateway.cluster import readers as choosing
+from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.readers import messages, sizing
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import Begin, Commit, Pull, Run
-from rayft.actors.database.statements.transaction_rows import ENDED, ROW, transaction_name
+from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
+from rayft.actors.database.statements.transaction_rows import ENDED, ROW
 from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.platform.process_memory import ProcessMemory
+from rayft.actors.raft.messages import TransferLeadership
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.codegen.policy import Generated
+from rayft.graph.errors import GraphError
 from tests.life.disks import damaged_places
-from tests.make_request import Autocommit
+from tests.make_request import Autocommit, make_request
 
 MIB = 2**20
 COUNT = "MATCH (n:N) RETURN count(n)"
 NUMBERS = "MATCH (n:N) RETURN n.i"
+SEVEN = "MATCH (n:N {text: 'needle 7'}) RETURN n.i"
+RAISE = "MATCH (n:N {text: 'needle 7'}) SET n.i = n.i + 1 RETURN n.i"
 TEXTS = "UNWIND range(1, 300) AS i CREATE (:N {i: i, text: 'needle ' + toString(i)})"
 LINEARIZABLE = {"read_only": True, "staleness_ms_max": 0}
+MODES = pytest.mark.parametrize("mode", [LINEARIZABLE, {}], ids=["read mode", "write mode"])
 
 
-@pytest.fixture(autouse=True)
+@pytest.fixture
 def every_read_is_long(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Generated, "program", lambda *_: None)
-    monkeypatch.setattr(handover, "CHEAP_SECONDS", 0.0)
 
 
 def filled(size: int = 1, **settings: Any) -> tuple[ReaderCluster, Server]:
@@ -54,33 +61,43 @@ def filled(size: int = 1, **settings: Any) -> tuple[ReaderCluster, Server]:
     return cluster, cluster.leader()
 
 
+def follower_of(cluster: ReaderCluster) -> Server:
+    return next(server for server in cluster.servers.values() if not server.leads)
+
+
 def in_reader(cluster: ReaderCluster, server: Server, query: str, **fields: Any) -> list[Any]:
-    """The rows of a statement that a reader must have run."""
-    before, kind = run_by_readers(server), fields.pop("kind", Autocommit)
-    rows = rows_of(cluster.answer(cluster.send(server, kind, query, **fields)))
-    assert run_by_readers(server) == before + 1
+    """The rows of an autocommit statement that a reader must have run."""
+    rows = (transaction := cluster.begin(server, autocommit=True, **fields)).run(query)
+    assert transaction.is_in_reader
     return rows
 
 
 def in_server(cluster: ReaderCluster, server: Server, query: str, **fields: Any) -> list[Any]:
-    before, kind = run_by_readers(server), fields.pop("kind", Autocommit)
-    rows = rows_of(cluster.answer(cluster.send(server, kind, query, **fields)))
-    assert run_by_readers(server) == before
+    rows = (transaction := cluster.begin(server, autocommit=True, **fields)).run(query)
+    assert not transaction.is_in_reader
     return rows
 
 
-def held(cluster: ReaderCluster, server: Server, query: str, **fields: Any) -> int:
-    """Send a read, and keep it running in the server's first reader."""
+def begun(cluster: ReaderCluster, server: Server, query: str, **fields: Any) -> ClientTransaction:
+    """An explicit transaction whose first statement a reader has run."""
+    (transaction := cluster.begin(server, **fields)).run(query)
+    assert transaction.is_in_reader
+    return transaction
+
+
+def held(cluster: ReaderCluster, server: Server, query: str, **fields: Any) -> Pending:
+    """Send a long read, and keep it running in the server's first reader."""
     cluster.readers(server)[0].threads.stalled = True
-    identity = cluster.send(server, fields.pop("kind", Autocommit), query, **fields)
+    pending = cluster.begin(server, autocommit=True, **fields).send(query)
     cluster.settle()
-    assert identity not in server.replies
-    return identity
+    assert not pending.outcome
+    return pending
 
 
-def code_of(reply: Reply) -> str:
-    assert reply.status is Status.FAILED, reply
-    return reply.head.decode()
+def code_of(action: Any, *arguments: Any) -> str:
+    with pytest.raises((RequestFailed, GraphError)) as raised:
+        action(*arguments)
+    return raised.value.code
 
 
 def value_of(reply: Reply) -> Any:
@@ -91,80 +108,95 @@ def storage(cluster: ReaderCluster) -> dict[str, Any]:
     return {item: value for _, item, value in value_of(cluster.ask(requests.StorageInfo))}
 
 
+def change(cluster: ReaderCluster, what: Any) -> None:
+    assert cluster.ask(requests.ChangeDatabases, change=encode_change(what)).status is Status.DONE
+
+
+def shown(cluster: ReaderCluster) -> list[dict[str, Any]]:
+    rows = value_of(cluster.ask(requests.ShowTransactions))
+    return [dict(zip(ROW, row, strict=True)) for row in rows]
+
+
 # --- What a read sees -----------------------------------------------------------------------------
 
 
-def test_reads_through_readers_are_linearizable_under_writes_and_checkpoints() -> None:
+@MODES
+def test_reads_under_a_lease_send_their_server_nothing(mode: dict[str, Any]) -> None:
     cluster, leader = filled(3)
+    (reader,) = cluster.readers(leader)
+    for _ in range(12):  # until the statement is known to be small, and the leader has a lease
+        in_reader(cluster, leader, "RETURN 1", **mode)
+    del reader.told[:], cluster.asked[:]
+    cluster.write("CREATE (:N)")
+    transaction = begun(cluster, leader, "RETURN 1", **mode)
+    assert transaction.commit() == reader.applied_index == leader.core.commit_index
+    assert not reader.told and not cluster.asked
+
+
+def test_one_read_index_serves_the_reads_that_wait_on_a_follower() -> None:
+    cluster, _ = filled(3)
+    server = follower_of(cluster)
+    (reader,) = cluster.readers(server)
+    reader.told.clear()
+    reads = [cluster.begin(server, autocommit=True).send(COUNT) for _ in range(5)]
+    assert [rows_of(read.result().reply) for read in reads] == [[[300]]] * 5
+    assert reader.told.count(messages.encode(messages.IndexWanted())) == 1
+
+
+@pytest.mark.parametrize("has_board", [True, False])
+def test_reads_are_linearizable_under_writes_and_checkpoints(has_board: bool) -> None:
+    cluster, leader = filled(3, has_board=has_board)
     rng, servers = Random(1), list(cluster.servers.values())
     writes, reads = [], []
-    for _ in range(60):
-        writes.append(cluster.send(leader, Autocommit, "CREATE (:N)"))
-        for _ in range(rng.randrange(12)):  # some steps of some servers, in any order
-            rng.choice(servers).run()
-        server, done = rng.choice(servers), sum(write in leader.replies for write in writes)
-        reads.append((cluster.send(server, Autocommit, COUNT, **LINEARIZABLE), done, len(writes)))
+    for _ in range(30):
+        writes.append(cluster.begin(leader, autocommit=True).send("CREATE (:N)"))
+        for _ in range(rng.randrange(24)):  # some steps of some processes, in any order
+            rng.choice([*servers, cluster._loop]).run()
+        done, mode = sum(bool(write.outcome) for write in writes), rng.choice((LINEARIZABLE, {}))
+        transaction = cluster.begin(rng.choice(servers), autocommit=True, **mode)
+        reads.append((transaction, transaction.send(COUNT), done))
         if rng.random() < 0.1:
             cluster.checkpoint(rng.choice(servers))
         cluster.pass_time(rng.choice((0.0, 0.0, 0.05)))
-    for identity, least, most in reads:
-        assert least <= rows_of(cluster.answer(identity))[0][0] - 300 <= most
-    assert sum(map(run_by_readers, servers)) > 45 and all(map(run_by_readers, servers))
+    for _, pending, least in reads:
+        assert rows_of(pending.result().reply)[0][0] - 300 >= least
+    assert all(transaction.is_in_reader for transaction, _, _ in reads)
 
 
-@pytest.mark.parametrize("read_only", [True, False], ids=["read mode", "write mode"])
-def test_a_transaction_keeps_its_state_and_its_time_in_a_reader(read_only: bool) -> None:
+def test_a_reader_waits_for_a_bookmark_and_refuses_what_is_too_stale() -> None:
+    cluster, _ = filled(3)
+    server = follower_of(cluster)
+    in_reader(cluster, server, COUNT, **LINEARIZABLE)
+    server.cut = True
+    index = cluster.write("CREATE (:N)").index
+    assert in_reader(cluster, server, COUNT, read_only=True) == [[300]]
+    cluster.pass_time(0.1)
+    assert in_server(cluster, server, COUNT, read_only=True, staleness_ms_max=50) == [[301]]
+    server.cut = False
+    cluster.pass_time(0.3)
+    assert in_reader(cluster, server, COUNT, read_only=True, bookmark=index) == [[301]]
+
+
+@MODES
+def test_a_transaction_keeps_its_state_and_its_time(mode: dict[str, Any]) -> None:
     cluster, server = filled()
     query = "MATCH (n:N) RETURN count(n), toString(datetime.transaction())"
-    first = in_reader(cluster, server, query, kind=Begin, read_only=read_only)
-    identity = cluster._ids
-    cluster.write("CREATE (:N)")
-    cluster.checkpoint(server)
+    first = (transaction := cluster.begin(server, **mode)).run(query)
+    for _ in range(3):
+        cluster.pass_time(0.1)
+        cluster.write("CREATE (:N)")
+        cluster.checkpoint(server)
     cluster.pass_time(0.3)
-    assert in_reader(cluster, server, query, kind=Run, transaction=identity) == first
-    cluster.readers(server)[0].kill()
-    assert in_server(cluster, server, query, kind=Run, transaction=identity) == first
+    assert transaction.run(query) == first and transaction.is_in_reader
+    transaction.run("EXPLAIN RETURN 1")
+    assert transaction.run(query) == first and not transaction.is_in_reader
     assert first[0][0] == 300
-
-
-@pytest.mark.parametrize(("read", "status"), [(COUNT, Status.DONE), (NUMBERS, Status.FAILED)])
-def test_a_transaction_moves_if_what_a_reader_has_told_it_holds(read: str, status: Status) -> None:
-    cluster, server = filled()
-    in_reader(cluster, server, read, kind=Begin)
-    identity, write = cluster._ids, "MATCH (n:N {text: 'needle 7'}) SET n.i = n.i + 1"
-    cluster.write(write)
-    assert cluster.answer(cluster.send(server, Run, write, transaction=identity)).status is status
-
-
-def test_a_transaction_sees_its_own_writes_and_commits_them() -> None:
-    cluster, server = filled()
-    assert in_reader(cluster, server, COUNT, kind=Begin) == [[300]]
-    later = {"kind": Run, "transaction": cluster._ids}
-    in_server(cluster, server, "CREATE (:N)", **later)
-    assert in_server(cluster, server, COUNT, **later) == [[301]]
-    assert cluster.ask(Commit, transaction=later["transaction"]).status is Status.DONE
-    assert in_reader(cluster, server, COUNT) == [[301]]
-    assert not cluster.readers(server)[0].reader.executor.transactions.all()
-
-
-@pytest.mark.parametrize("written", ["neo4j", "other"])
-def test_a_reader_that_is_ahead_runs_a_statement_only_if_its_database_is_unchanged(
-    written: str,
-) -> None:
-    cluster, server = filled()
-    cluster.ask(requests.ChangeDatabases, change=encode_change(CreateDatabase("other")))
-    in_reader(cluster, server, COUNT)
-    identity = cluster.ask(Begin, read_only=True).id
-    cluster.write("CREATE (:N)", database=written)
-    cluster.pass_time(0.3)
-    where = in_server if written == "neo4j" else in_reader
-    assert where(cluster, server, COUNT, kind=Run, transaction=identity) == [[300]]
 
 
 def test_readers_have_all_databases_and_branches() -> None:
     cluster, server = filled()
-    for change in (CreateDatabase("shop"), CreateBranch("trial", parent="neo4j")):
-        cluster.ask(requests.ChangeDatabases, change=encode_change(change))
+    change(cluster, CreateDatabase("shop"))
+    change(cluster, CreateBranch("trial", parent="neo4j"))
     cluster.write("CREATE (:N)", database="neo4j@trial")
     for _ in ("from the log", "from a checkpoint"):
         counts = [
@@ -173,50 +205,44 @@ def test_readers_have_all_databases_and_branches() -> None:
         assert counts == [[[300]], [[0]], [[301]]]
         cluster.checkpoint(server)
         cluster.pass_time(0.2)
-    identity = held(cluster, server, COUNT, database="shop")
-    cluster.ask(requests.ChangeDatabases, change=encode_change(DropDatabase("shop")))
-    assert code_of(cluster.answer(identity)) == codes.DATABASE_UNAVAILABLE
+
+
+@pytest.mark.parametrize("checkpointed", [False, True])
+def test_a_dropped_database_ends_its_transactions(checkpointed: bool) -> None:
+    cluster, server = filled()
+    change(cluster, CreateDatabase("shop"))
+    transaction = begun(cluster, server, COUNT, database="shop", **LINEARIZABLE)
+    if checkpointed:
+        cluster.checkpoint(server)
+        cluster.pass_time(0.1)
+    change(cluster, DropDatabase("shop"))
+    assert code_of(transaction.run, COUNT) == codes.DATABASE_UNAVAILABLE
+    assert code_of(cluster.begin(server, database="shop").run, COUNT) == codes.DATABASE_NOT_FOUND
 
 
 def test_reads_of_the_past_stay_on_the_server() -> None:
     cluster, server = filled()
-    keeping = AlterDatabase("neo4j", past_seconds=3600)
-    cluster.ask(requests.ChangeDatabases, change=encode_change(keeping))
+    change(cluster, AlterDatabase("neo4j", past_seconds=3600))
     earlier = f"neo4j@{bookmark_of(cluster.write('CREATE (:N)').index)}"
     cluster.write("CREATE (:N)")
-    assert in_server(cluster, server, COUNT, kind=Begin, database=earlier, read_only=True) == [
-        [301]
-    ]
-    part = {"gateway": GATEWAY, "transaction": cluster._ids, "part": 0, "parts": 1}
-    assert in_server(cluster, server, COUNT, kind=requests.ReadPart, **part) == [[301]]
+    assert in_server(cluster, server, COUNT, database=earlier, read_only=True) == [[301]]
     assert in_reader(cluster, server, COUNT) == [[302]]
-
-
-def test_a_large_request_and_a_part_of_a_result_go_to_a_reader() -> None:
-    cluster, server = filled()
-    wanted = {"wanted": list(range(limits.SHORT_REQUEST_BYTES_MAX))}
-    query = "MATCH (n:N) WHERE n.i IN $wanted RETURN count(n)"
-    assert in_reader(cluster, server, query, kind=Begin, parameters=wanted, **LINEARIZABLE) == [
-        [300]
-    ]
-    whole = {"kind": requests.ReadPart, "gateway": GATEWAY, "transaction": cluster._ids}
-    parts = [in_reader(cluster, server, NUMBERS, part=p, parts=2, **whole) for p in (0, 1)]
-    assert sorted(parts[0] + parts[1]) == [[i] for i in range(1, 301)]
 
 
 def test_a_result_in_a_reader_is_pulled_and_discarded() -> None:
     cluster, server = filled()
-    assert in_reader(cluster, server, NUMBERS, kind=Begin, rows=1) == [[1]]
-    cursor = cluster._ids
-    assert rows_of(cluster.ask(Pull, cursor=cursor, rows=2)) == [[2], [3]]
-    assert cluster.ask(requests.Discard, cursor=cursor).status is Status.DONE
-    assert code_of(cluster.ask(Pull, cursor=cursor)) == codes.LEADER_SWITCH
+    result = (transaction := cluster.begin(server)).send(NUMBERS, rows=1).result()
+    assert rows_of(result.reply) == [[1]] and transaction.fetch(result, 2) == [[2], [3]]
+    assert transaction.fetch(result, None) == [] and transaction.is_in_reader
+    assert code_of(transaction.fetch, result) == codes.LEADER_SWITCH
 
 
 def test_a_backup_is_made_by_a_reader() -> None:
     cluster, server = filled()
-    rows = in_reader(cluster, server, "BACKUP DATABASE", kind=requests.Backup, read_only=True)
-    assert load_backup([part for (part,) in rows]).node_count == 300
+    transaction = cluster.begin(server, autocommit=True)
+    steps = transaction.steps.back_up(requests.Statement("BACKUP DATABASE"))
+    rows = rows_of(transaction.start(steps).result().reply)
+    assert load_backup([part for (part,) in rows]).node_count == 300 and transaction.is_in_reader
 
 
 @pytest.mark.parametrize("checkpointed", [False, True])
@@ -234,48 +260,164 @@ def test_searches_in_heap_indexes_stay_on_the_server(checkpointed: bool) -> None
         "CALL db.index.fulltext.queryNodes('words', '77') YIELD node RETURN count(node)",
     ):
         assert in_server(cluster, server, search) == [[2]]
+        assert begun(cluster, server, COUNT, **LINEARIZABLE).run(search) == [[2]]
     schema = cluster.readers(server)[0].reader.follower.replica.database.head.schema
     assert [index.size for index in schema.shared] == [0, 0]
 
 
-def test_a_cheap_statement_is_seldom_handed_over(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(handover, "CHEAP_SECONDS", 0.001)  # no time passes within a statement
+def test_a_write_without_a_keyword_is_seldom_offered_and_is_done_once() -> None:
     cluster, server = filled()
-    for _ in range(2 * (handover.STAYING_RUNS + 1)):
-        assert rows_of(cluster.ask(Autocommit, COUNT)) == [[300]]
-    assert run_by_readers(server) == 2
+    (reader,), offered = cluster.readers(server), []
+    submit = reader.reader.submit
+    reader.reader.submit = lambda *arguments: [offered.append(arguments), submit(*arguments)]
+    for _ in range(choosing.DECLINED_RUNS + 2):
+        in_server(cluster, server, "CALL apoc.create.node(['N'], {})")
+    assert len(offered) == 2
+    assert in_reader(cluster, server, COUNT) == [[302 + choosing.DECLINED_RUNS]]
+
+
+# --- Transactions that go on at the leader --------------------------------------------------------
+
+
+@pytest.mark.parametrize("seconds", [0.0, 2.0], ids=["at once", "later"])
+@pytest.mark.parametrize("home", [ReaderCluster.leader, follower_of], ids=["leader", "follower"])
+def test_a_transaction_writes_on_the_snapshot_that_it_has_read(home: Any, seconds: float) -> None:
+    cluster, leader = filled(3)
+    transaction = begun(cluster, home(cluster), COUNT)
+    (name,) = [one.name for one in cluster.readers(home(cluster))[0].reader._transactions.all()]
+    cluster.write("CREATE (:N)")
+    cluster.pass_time(seconds)
+    cluster.write("CREATE (:N)")
+    transaction.run("CREATE (:N)")
+    assert transaction.run(COUNT) == [[301]] and transaction.steps.server == leader.id
+    assert [row["transaction"] for row in shown(cluster)] == [name]
+    transaction.commit()
+    assert in_reader(cluster, leader, COUNT) == [[303]]
+    assert not cluster.readers(home(cluster))[0].reader.executor.transactions.all()
+
+
+@pytest.mark.parametrize(
+    ("read", "is_true"),
+    [(COUNT, True), ("RETURN rand(), randomUUID(), datetime()", True), (SEVEN, False)],
+)
+def test_an_overtaken_transaction_goes_on_if_what_a_reader_has_told_it_holds(
+    read: str, is_true: bool
+) -> None:
+    cluster, server = filled()
+    transaction = begun(cluster, server, read)
+    cluster.write(RAISE)
+    if is_true:
+        assert transaction.run(RAISE) == [[9]]
+    else:
+        assert code_of(transaction.run, RAISE) == codes.OUTDATED
+
+
+@pytest.mark.parametrize(("read", "is_true"), [(SEVEN, True), (COUNT, False)])
+def test_a_new_leader_takes_a_transaction_if_its_rows_are_the_same(
+    read: str, is_true: bool
+) -> None:
+    cluster, old = filled(3)
+    transaction = begun(cluster, follower_of(cluster), read)
+    old.cut = True
+    cluster.write("CREATE (:N)")
+    if is_true:
+        assert transaction.run(RAISE) == [[8]] and transaction.commit()
+    else:
+        assert code_of(transaction.run, RAISE) == codes.OUTDATED
+
+
+def test_a_result_stays_in_its_reader_while_its_transaction_writes() -> None:
+    cluster, server = filled()
+    result = (transaction := cluster.begin(server)).send(NUMBERS, rows=1).result()
+    transaction.run("CREATE (:N {i: 0})")
+    assert len(shown(cluster)) == 1
+    assert transaction.fetch(result) == [[i] for i in range(2, 301)]
+    transaction.commit()
+    cluster.pass_time(0.1)
+    assert in_reader(cluster, server, COUNT) == [[301]] and not shown(cluster)
+
+
+@pytest.mark.parametrize("has_moved", [False, True])
+def test_a_transaction_in_read_mode_cannot_write(has_moved: bool) -> None:
+    cluster, server = filled()
+    transaction = begun(cluster, server, COUNT, **LINEARIZABLE)
+    transaction.run("EXPLAIN RETURN 1" if has_moved else "RETURN 1")
+    assert code_of(transaction.run, RAISE) == "Neo.ClientError.Statement.AccessMode"
+
+
+@pytest.mark.parametrize("fields", [{"serializable": True}, {"idempotency_key": b"mine"}])
+def test_transactions_that_pass_the_log_begin_on_the_leader(fields: dict[str, Any]) -> None:
+    cluster, server = filled()
+    (transaction := cluster.begin(server, **fields)).run(COUNT)
+    assert not transaction.is_in_reader
+
+
+def test_beside_the_last_release_only_autocommit_statements_go_to_readers() -> None:
+    cluster, server = filled(newest_format=5)
+    assert in_reader(cluster, server, NUMBERS)
+    (transaction := cluster.begin(server)).run(COUNT)
+    assert not transaction.is_in_reader
+
+
+def test_the_leader_lets_go_of_the_views_that_no_reader_needs() -> None:
+    cluster, server = filled()
+    transaction, kept = begun(cluster, server, COUNT), server.machine.kept_views
+    database, index = server.machine.replica.database, server.core.commit_index
+    cluster.write("CREATE (:N)")
+    cluster.pass_time(1.0)
+    assert kept.at(database, index).root.node_count == 300
+    transaction.commit()
+    cluster.pass_time(3.5)
+    assert kept.at(database, index) is None
 
 
 # --- What operators see ---------------------------------------------------------------------------
 
 
-def test_a_read_in_a_reader_is_shown_terminated_and_counted() -> None:
+@pytest.mark.usefixtures("every_read_is_long")
+def test_a_read_in_a_reader_is_shown_terminated_counted_and_logged() -> None:
     cluster, server = filled()
     in_reader(cluster, server, NUMBERS)
-    identity = held(cluster, server, COUNT)
-    (row,) = value_of(cluster.ask(requests.ShowTransactions))
-    shown = dict(zip(ROW, row, strict=True))
-    assert (shown["query"], shown["status"]) == (COUNT, "Running")
+    pending = held(cluster, server, COUNT)
+    (row,) = shown(cluster)
+    assert (row["query"], row["status"]) == (COUNT, "Running")
     assert (storage(cluster)["readers"], storage(cluster)["reader_queries"]) == (1, 1)
-    name = transaction_name(GATEWAY, identity)
+    name = row["transaction"]
     assert value_of(cluster.ask(requests.Terminate, names=[name])) == {name: ENDED}
-    assert code_of(cluster.answer(identity)) == codes.TRANSACTION_TERMINATED
-    assert not cluster.readers(server)[0].reader.executor.transactions.all()
+    (reader,) = cluster.readers(server)
+    reader.threads.stalled = False
+    assert code_of(pending.result) == codes.TRANSACTION_TERMINATED and not shown(cluster)
     totals = {one["query"]: one for one in value_of(cluster.ask(requests.QueryStatistics))}
     assert (totals[NUMBERS]["rows"], totals[COUNT]["failures"]) == (300, 1)
+    (line,) = [m for m in map(messages.decode_for_server, reader.told) if hasattr(m, "fields")]
+    assert (line.fields["outcome"], line.fields["transaction"]) == ("terminated", name)
+    in_reader(cluster, server, NUMBERS)
+    assert storage(cluster)["queries_run_by_readers"] == 3
+    in_reader(cluster, server, NUMBERS)
+    assert value_of(cluster.ask(requests.QueryStatistics, reset=True)) == []
+    assert value_of(cluster.ask(requests.QueryStatistics)) == []
 
 
+def test_a_terminated_transaction_neither_moves_nor_commits() -> None:
+    cluster, server = filled()
+    writing, ending = begun(cluster, server, COUNT), begun(cluster, server, COUNT)
+    cluster.ask(requests.Terminate, names=[row["transaction"] for row in shown(cluster)])
+    assert code_of(writing.run, RAISE) == code_of(ending.commit) == codes.TRANSACTION_TERMINATED
+
+
+@pytest.mark.usefixtures("every_read_is_long")
 def test_a_read_in_a_reader_has_its_timeout() -> None:
     cluster, server = filled()
-    identity = held(cluster, server, NUMBERS, timeout_ms=100)
-    cluster.pass_time(0.2)
+    pending = held(cluster, server, NUMBERS, timeout_ms=400)
+    cluster.pass_time(0.5)
     cluster.readers(server)[0].threads.stalled = False
-    assert "TimedOut" in code_of(cluster.answer(identity))
+    assert "TimedOut" in code_of(pending.result)
 
 
 # --- Checkpoints ----------------------------------------------------------------------------------
 
 
+@pytest.mark.usefixtures("every_read_is_long")
 def test_a_result_outlives_the_merge_of_its_files_which_are_then_let_go() -> None:
     cluster, server = filled()
     cluster.checkpoint(server)
@@ -284,16 +426,15 @@ def test_a_result_outlives_the_merge_of_its_files_which_are_then_let_go() -> Non
     files = reader.reader.follower._snapshots.blocks.base.files
     ((number, file),) = [(number, weakref.ref(one)) for number, one in files.items()]
     del files
-    assert len(in_reader(cluster, server, "MATCH (n:N) RETURN n.text", rows=10)) == 10
-    cursor = cluster._ids
+    transaction = cluster.begin(server, autocommit=True)
+    result = transaction.send("MATCH (n:N) RETURN n.text", rows=10).result()
     while number in server.assembly.snapshots.blocks.base.files:
         cluster.write("MATCH (n:N) SET n.text = toString(rand()), n.i = n.i + 1")
         cluster.checkpoint(server)
         cluster.pass_time(0.2)
         assert cluster._ids < 100, "the file is never merged"
     assert in_reader(cluster, server, "MATCH (n:N) RETURN min(n.i) > 1") == [[True]]
-    rest = rows_of(cluster.ask(Pull, cursor=cursor))
-    assert rest == [[f"needle {i}"] for i in range(11, 301)]
+    assert transaction.fetch(result) == [[f"needle {i}"] for i in range(11, 301)]
     cluster.pass_time(0.1)
     gc.collect()
     assert file() is None
@@ -303,23 +444,22 @@ def test_a_result_outlives_the_merge_of_its_files_which_are_then_let_go() -> Non
 def test_an_open_result_keeps_only_its_own_checkpoint(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(ProcessMemory, "collect", lambda _: gc.collect())
     cluster, server = filled()
-    (reader,) = cluster.readers(server)
-    in_reader(cluster, server, NUMBERS, rows=1)
-    cursor, seen = cluster._ids, []
+    (reader,), transaction = cluster.readers(server), cluster.begin(server, autocommit=True)
+    result, seen = transaction.send(NUMBERS, rows=1).result(), []
     for _ in range(3):
         seen.append(weakref.ref(reader.reader.follower.replica.databases))
         cluster.write("CREATE (:N)")
         cluster.checkpoint(server)
         cluster.pass_time(0.1)
     assert [databases() is not None for databases in seen] == [True, False, False]
-    assert len(rows_of(cluster.ask(Pull, cursor=cursor))) == 299
+    assert len(transaction.fetch(result)) == 299
     cluster.pass_time(0.1)
     assert seen[0]() is None
 
 
 def test_a_reader_follows_a_server_that_gets_a_snapshot() -> None:
     cluster, leader = filled(3, log_size_snapshot_threshold=10)
-    behind = next(server for server in cluster.servers.values() if server is not leader)
+    behind = follower_of(cluster)
     (reader,) = cluster.readers(behind)
     behind.cut, before = True, behind.core.last_index
     for _ in range(25):
@@ -335,11 +475,11 @@ def test_a_reader_follows_a_server_that_gets_a_snapshot() -> None:
 def test_there_are_readers_only_once_the_log_has_format_4() -> None:
     cluster, server = filled(newest_format=3)
     cluster.checkpoint(server)
-    assert in_server(cluster, server, COUNT) == [[300]] and not cluster.started
+    assert in_server(cluster, server, COUNT) == [[300]] and not server.launcher.started
     server.die()
     del cluster._settings["newest_format"]
-    server.start()
-    assert cluster.pass_time(10.0, lambda: bool(cluster.started))
+    cluster.introduce(server.start())
+    assert cluster.pass_time(10.0, lambda: bool(server.launcher.started))
     cluster.pass_time(0.2)
     assert in_reader(cluster, server, COUNT) == [[300]]
 
@@ -347,41 +487,47 @@ def test_there_are_readers_only_once_the_log_has_format_4() -> None:
 # --- Faults ---------------------------------------------------------------------------------------
 
 
-def test_a_killed_reader_fails_its_reads_for_a_retry_and_is_started_again() -> None:
+@pytest.mark.usefixtures("every_read_is_long")
+def test_a_killed_reader_fails_its_transactions_for_a_retry_and_is_started_again() -> None:
     cluster, server = filled()
-    in_reader(cluster, server, NUMBERS, rows=10)
-    cursor, identity = cluster._ids, held(cluster, server, COUNT)
+    result = (transaction := cluster.begin(server)).send(NUMBERS, rows=10).result()
+    pending = held(cluster, server, COUNT)
     cluster.readers(server)[0].kill()
-    assert code_of(cluster.answer(identity)) == codes.LEADER_SWITCH
-    assert code_of(cluster.ask(Pull, cursor=cursor)) == codes.LEADER_SWITCH
+    assert code_of(transaction.fetch, result) == codes.LEADER_SWITCH
     assert len(in_server(cluster, server, NUMBERS)) == 300
-    cluster.pass_time(0.3)
-    assert in_reader(cluster, server, COUNT) == [[300]]
-    assert storage(cluster)["readers_lost"] == 1 and not server.machine.executor.transactions.all()
+    answered = pending.result()
+    assert rows_of(answered.reply) == [[300]] and answered.server < 0
+    assert storage(cluster)["readers_lost"] == 1 and not shown(cluster)
 
 
+@pytest.mark.usefixtures("every_read_is_long")
 def test_a_statement_that_kills_readers_never_reaches_the_server() -> None:
     cluster, server = filled()
-    found = []
-    for _ in range(2):
-        identity = held(cluster, server, COUNT)
-        cluster.readers(server)[0].kill()
-        found += [code_of(cluster.answer(identity)), code_of(cluster.ask(Autocommit, COUNT))]
-        cluster.pass_time(1.5)
-    retried = codes.LEADER_SWITCH
-    assert found == [retried, retried, codes.STATEMENT_EXECUTION_FAILED, retried]
+    pending = held(cluster, server, COUNT)
+    cluster.readers(server)[0].kill()
+    assert cluster.pass_time(1.0, lambda: bool(cluster.readers(server)))
+    cluster.readers(server)[0].threads.stalled = True
+    cluster.pass_time(0.3)
+    cluster.readers(server)[0].kill()
+    assert code_of(pending.result) == codes.STATEMENT_EXECUTION_FAILED
+    server.assembly.fleet.stop()
+    with pytest.raises(NotLeader, match="reader process"):
+        cluster.begin(server).run(COUNT)
+    assert not [request for request in cluster.asked if type(request) is requests.Begin]
 
 
-def test_a_reader_that_falls_behind_gives_its_reads_back_and_holds_up_no_write() -> None:
+def test_a_reader_that_falls_behind_leaves_its_reads_to_the_server_and_holds_up_no_write() -> None:
     cluster, server = filled()
     (reader,) = cluster.readers(server)
-    reader.worker.stalled = True
+    reader.lane.stalled = True
     assert cluster.write("CREATE (:N)").status is Status.DONE
-    assert in_server(cluster, server, COUNT) == [[301]]
+    assert cluster.begin(server).run(COUNT) == [[301]]
+    cluster.pass_time(0.5)
     assert storage(cluster)["readers"] == 0
-    reader.worker.stalled = False
+    reader.lane.stalled = False
     cluster.pass_time(0.1)
     assert in_reader(cluster, server, COUNT) == [[301]]
+    assert not reader.reader.executor.transactions.all()
 
 
 def test_a_silent_reader_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -389,78 +535,108 @@ def test_a_silent_reader_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster, server = filled()
     (reader,) = cluster.readers(server)
     reader.inbound.stalled = True
-    identity = cluster.send(server, Autocommit, NUMBERS)
+    assert not shown(cluster)
     cluster.pass_time(2.1)
     assert in_server(cluster, server, COUNT) == [[300]]
-    assert code_of(cluster.answer(identity)) == codes.LEADER_SWITCH and not reader.alive
+    assert cluster.pass_time(2.0, lambda: not reader.alive)
     cluster.pass_time(0.3)
     assert in_reader(cluster, server, COUNT) == [[300]]
 
 
-def test_readers_show_no_write_that_a_failover_has_undone() -> None:
+@MODES
+def test_the_readers_of_a_deposed_leader_show_nothing_stale(mode: dict[str, Any]) -> None:
     cluster, old = filled(3)
     (reader,) = cluster.readers(old)
+    in_reader(cluster, old, COUNT)
     old.cut = True
-    cluster.send(old, Autocommit, "CREATE (:N), (:N)")
-    new = cluster.leader()
+    undone = make_request(Autocommit, "CREATE (:N), (:N)", id=999, term=old.core.term)
+    old.assembly.dispatcher.submit(GATEWAY, [undone])
     assert cluster.write("CREATE (:N)").status is Status.DONE
-    assert in_reader(cluster, new, COUNT) == [[301]]
-    stale = cluster.send(old, Autocommit, COUNT, **LINEARIZABLE)
-    assert cluster.answer(stale).status is Status.NOT_LEADER
+    assert in_server(cluster, old, COUNT, **mode) == [[301]]
     old.cut = False
     cluster.pass_time(1.0)
-    assert in_reader(cluster, old, COUNT, **LINEARIZABLE) == [[301]]
+    assert in_reader(cluster, old, COUNT, **mode) == [[301]]
     assert cluster.readers(old) == [reader]
 
 
-def test_damage_that_a_reader_finds_is_repaired_by_its_server() -> None:
+def test_a_leader_takes_its_lease_off_the_board_before_it_hands_over() -> None:
     cluster, leader = filled(3)
-    server = next(one for one in cluster.servers.values() if one is not leader)
+    in_reader(cluster, leader, COUNT)
+    board, leases = leader.assembly.fleet._board, []
+    assert board.posting().lease_until > cluster.now
+    send = leader.send
+    leader.send = lambda *message: [leases.append(board.posting().lease_until), send(*message)]
+    leader.inbox.post(TransferLeadership(NOBODYS_TOKEN))
+    cluster.settle()
+    assert leases and not any(leases)
+
+
+def test_damage_that_a_reader_finds_is_repaired_by_its_server() -> None:
+    cluster, _ = filled(3)
+    server = follower_of(cluster)
     cluster.checkpoint(server)
     for path, data in server.disk.files.items():
         if path.endswith(".blocks"):
             server.disk.overwrite(path, data.replace(b"needle 7", b"noodle 7", 1))
-    server.start()
+    cluster.introduce(server.start())
     cluster.pass_time(1.0)
     query = "MATCH (n:N {i: 7}) RETURN n.text"
-    identity = cluster.send(server, Autocommit, query, **LINEARIZABLE)
-    assert cluster.answer(identity).status in (Status.DONE, Status.NOT_LEADER)
+    assert cluster.begin(server, autocommit=True).run(query) == [["needle 7"]]
     assert cluster.pass_time(3.0, lambda: not damaged_places(server)) and server.alive
     cluster.pass_time(1.0)
-    assert in_reader(cluster, server, query, **LINEARIZABLE) == [["needle 7"]]
+    assert in_reader(cluster, server, f"{query} AS text") == [["needle 7"]]
 
 
 # --- Number and memory ----------------------------------------------------------------------------
 
 
-def test_two_cores_get_no_reader_and_no_further_step() -> None:
+def test_two_cores_get_no_reader_no_board_and_no_kept_views() -> None:
     cluster, server = filled(readers=None, cores=2)
-    assert server.machine.executor.hand_over is None and not cluster.started
-    assert storage(cluster)["readers"] == 0
+    assert not server.launcher.started and storage(cluster)["readers"] == 0
+    assert server.assembly.fleet._board is server.machine.replica.databases.replaced_views is None
 
 
+def test_small_reads_fill_one_reader_before_the_next_and_avoid_a_long_one() -> None:
+    cluster, server = filled(readers=3)
+
+    def places(query: str, count: int) -> list[int]:
+        reads = [cluster.begin(server, autocommit=True).send(query) for _ in range(count)]
+        return [read.result().server for read in reads]
+
+    for _ in range(15):  # until each reader knows that the statement is small
+        places("RETURN 1", 3 * choosing.FILLED)
+    first, *others, last = places("RETURN 1", choosing.FILLED + 1)
+    assert set(others) == {first} != {last}
+    for reader in cluster.readers(server):
+        reader.threads.stalled = True
+    held(cluster, server, "UNWIND range(1, 9) AS i RETURN i")
+    assert places("RETURN 1", 1) == [last]
+
+
+@pytest.mark.usefixtures("every_read_is_long")
 def test_the_number_of_readers_follows_the_load(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sizing, "KEPT_SECONDS", 1.0)
     cluster, server = filled(readers=None, cores=4)
-    assert not cluster.started
+    assert not server.launcher.started
     scheduler, running = server.machine.executor.scheduler, []
     monkeypatch.setattr(scheduler, "_run_long", running.append)
     for _ in range(5):
-        cluster.send(server, Autocommit, COUNT)
+        cluster.begin(server, autocommit=True).send(COUNT)
     cluster.pass_time(0.5)
     assert len(cluster.readers(server)) == 2
-    for reader in cluster.readers(server):
-        reader.threads.stalled = True
     for task in running:
         task()
+    in_reader(cluster, server, COUNT)
+    for reader in cluster.readers(server):
+        reader.threads.stalled = True
     for _ in range(3):
-        cluster.send(server, Autocommit, COUNT)
+        cluster.begin(server, autocommit=True).send(COUNT)
         cluster.settle()
     assert [len(reader.threads.tasks) for reader in cluster.readers(server)] == [1, 1]
     running[-1]()
     for reader in cluster.readers(server):
         reader.threads.stalled = False
-    cluster.pass_time(2.0)
+    cluster.pass_time(2.5)
     assert not cluster.readers(server) and storage(cluster)["readers_lost"] == 0
 
 
@@ -470,10 +646,10 @@ def test_readers_draw_on_the_memory_limit_of_their_server() -> None:
     reader.memory.resident_bytes = lambda: 200 * MIB  # type: ignore[method-assign]
     cluster.pass_time(0.2)
     assert pool.readers_bytes == storage(cluster)["reader_memory"] == 200 * MIB
-    large = "UNWIND range(1, 1000000) AS i WITH collect(i) AS all RETURN size(all)"
-    small = "UNWIND range(1, 1000) AS i WITH collect(i) AS few RETURN size(few)"
-    assert in_reader(cluster, server, small) == [[1000]]
-    assert "OutOfMemory" in code_of(cluster.ask(Autocommit, large.replace("1000000", "9000000")))
+    collect = "UNWIND range(1, {}) AS i WITH collect(i) AS all RETURN size(all)"
+    assert in_reader(cluster, server, collect.format(1000)) == [[1000]]
+    assert "OutOfMemory" in code_of(in_server, cluster, server, collect.format(9_000_000))
     server.memory.resident_bytes = lambda: 130 * MIB  # type: ignore[method-assign]
     cluster.pass_time(0.5)
-    assert not cluster.readers(server) and len(cluster.started) == 1 and not pool.readers_bytes
+    assert not cluster.readers(server) and not pool.readers_bytes
+    assert len(server.launcher.started) == 1

@@ -7,12 +7,18 @@ from pathlib import Path
 
 import pytest
 
-from rayft.actors.database.readers.sizing import KEPT_SECONDS, Demand, readers_max, usable_cores
+from rayft.actors.database.readers.sizing import (
+    KEPT_SECONDS,
+    Demand,
+    gateways_wanted,
+    readers_max,
+    usable_cores,
+)
 
 
 @pytest.mark.parametrize(
     ("cores", "servers", "most"),
-    [(1, 1, 0), (2, 1, 0), (2, 3, 0), (4, 1, 2), (4, 3, 0), (8, 3, 1), (32, 1, 30), (32, 3, 9)],
+    [(1, 1, 0), (2, 1, 0), (2, 3, 0), (4, 1, 2), (4, 3, 0), (8, 3, 1), (32, 1, 23), (32, 3, 8)],
 )
 def test_the_servers_of_a_machine_share_its_cores(cores: int, servers: int, most: int) -> None:
     assert readers_max(cores, servers) == most
@@ -41,9 +47,27 @@ def test_a_cgroup_limits_the_cores(
 
 def test_demand_ignores_one_short_read_and_outlasts_a_pause() -> None:
     demand = Demand()
-    assert [demand.wanted(running, 3, 0.0) for running in (0, 1, 0)] == [0, 0, 0]
-    assert [demand.wanted(2, 3, 1.0) for _ in range(20)][-1] == 2
-    assert [demand.wanted(50, 3, 2.0) for _ in range(20)][-1] == 3
-    assert [demand.wanted(0, 3, 3.0) for _ in range(50)][-1] == 3
-    assert demand.wanted(0, 3, 4.0 + KEPT_SECONDS) == 0
-    assert demand.wanted(0, 30, 5.0 + KEPT_SECONDS) == 1
+    assert [demand.wanted(running, 0.0, 3, 0.0) for running in (0, 1, 0)] == [0, 0, 0]
+    assert [demand.wanted(2, 0.0, 3, 1.0) for _ in range(20)][-1] == 2
+    assert [demand.wanted(50, 0.0, 3, 2.0) for _ in range(20)][-1] == 3
+    assert [demand.wanted(0, 0.0, 3, 3.0) for _ in range(50)][-1] == 3
+    assert demand.wanted(0, 0.0, 3, 4.0 + KEPT_SECONDS) == 0
+    assert demand.wanted(0, 0.0, 30, 5.0 + KEPT_SECONDS) == 1
+
+
+@pytest.mark.parametrize(("busy", "readers"), [(0.1, 0), (0.5, 1), (2.4, 4)])
+def test_demand_follows_the_time_of_small_reads(busy: float, readers: int) -> None:
+    demand = Demand()
+    assert [demand.wanted(0, busy * second, 3 + readers // 4, second) for second in range(30)][
+        -1
+    ] == readers
+
+
+@pytest.mark.parametrize(
+    ("cores", "servers", "readers", "gateways"),
+    [(2, 1, None, 1), (7, 1, None, 1), (8, 1, 0, 2), (32, 3, None, 2), (2, 1, 1, 1), (2, 1, 4, 2)],
+)
+def test_gateways_follow_cores_and_readers(
+    cores: int, servers: int, readers: int | None, gateways: int
+) -> None:
+    assert gateways_wanted(cores, servers, readers) == gateways

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterator
-from functools import partial
 from typing import Any
 
 import neo4j
@@ -12,12 +11,13 @@ import pytest
 from bolt_cluster import BoltCluster
 from little_cluster import LittleCluster
 from neo4j.exceptions import Forbidden
-from reader_cluster import LittleReader, run_by_readers
+from reader_cluster import LittleLauncher
 
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.readers import handover, link
+from rayft.actors.database.gateway.cluster import delivery
+from rayft.actors.database.readers import link
 
 NAMES = "MATCH (n) RETURN n.name, n.salary ORDER BY n.name"
 PREPARATION = (
@@ -33,10 +33,10 @@ PREPARATION = (
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[BoltCluster]:
     def with_reader(_: LittleCluster, server: Any) -> dict[str, Any]:
-        return {"new_reader": partial(LittleReader, server)}
+        return {"reader_launcher": LittleLauncher(server)}
 
     monkeypatch.setattr(LittleCluster, "further_surroundings", with_reader)
-    monkeypatch.setattr(handover, "CHEAP_SECONDS", 0.0)
+    monkeypatch.setattr(delivery, "READER_SECONDS", 60.0)
     monkeypatch.setattr(link, "SILENT_SECONDS", 60.0)
     monkeypatch.setattr(passwords, "_LOG_N", 4)
     users = AuthenticationSettings(True, ("ada", passwords.hash_password("secret")))
@@ -53,13 +53,16 @@ def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[BoltCluster]:
 def test_a_reader_hides_what_a_user_may_not_see_from_the_next_statement_on(
     cluster: BoltCluster,
 ) -> None:
-    server = cluster.cluster.servers[cluster.leader()]
+    def run_by_readers() -> int:
+        with cluster.driver(auth=("ada", "secret")) as driver:
+            items = driver.execute_query("SHOW STORAGE INFO").records
+        return next(value for _, item, value in items if item == "queries_run_by_readers")
 
     def in_reader(driver: neo4j.Driver, query: str, **options: Any) -> list[Any]:
         for _ in range(10):  # the server runs it while the reader is behind
-            before = run_by_readers(server)
+            before = run_by_readers()
             records = driver.execute_query(query, **options).records
-            if run_by_readers(server) > before:
+            if run_by_readers() > before:
                 return [record.values() for record in records]
         raise AssertionError("no reader has run the query")
 

@@ -1,0 +1,132 @@
+"""The readers that a gateway reaches on its machine, and which of them gets a request. No I/O.
+
+A reader is asked as a server is, under an id below zero. Requests that travel together cost less,
+so small statements fill one reader before the next one gets any. Long ones are spread, beginning
+with the other end. Each process of a gateway begins with another reader.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from rayft.actors.database.gateway.cluster.view import ClusterView, Server
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin, Statement
+from rayft.actors.database.statements.keywords import may_write
+
+__all__ = ["ReaderChannel", "ReaderPlace", "Readers"]
+
+# A reader gets further small statements while this gateway waits for fewer of its answers.
+FILLED = 8
+# With fewer readers, their server runs long reads too.
+READERS_ALONE_MIN = 4
+# A text that a reader has declined goes to servers for so many runs.
+DECLINED_RUNS = 15
+# A reader that was late, or found no read index, gets no reads for so long.
+AVOID_SECONDS = 0.25
+# In each table of texts. The oldest is forgotten first.
+TEXTS_MAX = 1_000
+
+
+class ReaderChannel(Protocol):
+    """A gateway's connection to a reader. It is not opened again once it has ended."""
+
+    @property
+    def connected(self) -> bool: ...
+
+    def send(self, message: bytes) -> None:
+        """Send a message of requests. Raises an error if it cannot be sent."""
+
+    def close(self) -> None: ...
+
+
+@dataclass(slots=True, eq=False, kw_only=True)
+class ReaderPlace(Server):
+    """One reader, and this gateway's load on it. ``introduction`` is that of its server."""
+
+    id: int
+    endpoints: tuple[str, ...]
+    channel: ReaderChannel
+    takes_reads: bool = True
+    running: set[int] = field(default_factory=set)  # the ids of its long statements
+
+
+class Readers(dict[int, ReaderPlace]):
+    """The readers by their ids."""
+
+    def __init__(self, view: ClusterView) -> None:
+        self._view = view
+        self._for_small: list[ReaderPlace] = []
+        self._for_long: list[ReaderPlace] = []
+        # By the hashes of texts.
+        self._declined: dict[int, int] = {}  # for how many more runs
+        self._long: dict[int, int] = {}
+
+    def arrange(self) -> None:
+        """Put the readers in order, after they or the leader have changed."""
+        view = self._view
+        processes = (one.process for one in view.gateway_processes.values() if one.key == view.key)
+        shift = next(processes, 0) + view.home
+        self._for_small, self._for_long = [], []
+        # The leader's readers need not ask for a read index.
+        for server_id in dict.fromkeys((view.leader, view.home)):
+            own = [
+                reader
+                for reader in self.values()
+                if reader.takes_reads and reader.introduction.server_id == server_id
+            ]
+            self._for_small += _rotated(own, shift)
+            self._for_long = _rotated(own[::-1], shift) + self._for_long
+
+    def may_take(self, begin: Begin) -> bool:
+        """Whether a transaction's first statement is worth offering to a reader."""
+        statement = begin.statement
+        if statement is None or begin.serializable or begin.catalog_only or begin.moved:
+            return False
+        if self._declined and (runs := self._declined.pop(key := hash(statement.query), 0)):
+            self._declined[key] = runs - 1
+            return False
+        return ":" not in begin.database and not may_write(statement.query)
+
+    def choose(self, statement: Statement, *, must_leave: bool = False) -> ReaderPlace | None:
+        """The reader for a statement. None if a server is better, unless it ``must_leave``."""
+        now, is_long = self._view.clock(), must_leave or hash(statement.query) in self._long
+        usable = []
+        for reader in self._for_long if is_long else self._for_small:
+            if reader.avoided_until <= now and reader.channel.connected:
+                if not (is_long or reader.running) and reader.waiting < FILLED:
+                    return reader
+                usable.append(reader)
+        best = min(usable, key=lambda one: (len(one.running), one.waiting), default=None)
+        if best is None or must_leave:
+            return best
+        if not is_long:
+            return None if best.running else best
+        server = self._view.servers.get(best.introduction.server_id)
+        is_alone = server is None or len(usable) >= READERS_ALONE_MIN
+        return best if is_alone or (server and best.waiting <= server.waiting) else None
+
+    def note_answer(self, statement: Statement, *, was_long: bool) -> None:
+        if was_long:
+            _remember(self._long, hash(statement.query), 1)
+        elif self._long:
+            self._long.pop(hash(statement.query), None)
+
+    def note_refusal(self, reader: ReaderPlace, statement: Statement, reply: Reply) -> None:
+        """Record that no reader can run a statement, or else that this one is behind."""
+        if reply.status is Status.DECLINED:
+            _remember(self._declined, hash(statement.query), DECLINED_RUNS)
+        else:
+            reader.avoided_until = self._view.clock() + AVOID_SECONDS
+
+
+def _rotated(readers: list[ReaderPlace], shift: int) -> list[ReaderPlace]:
+    first = shift % max(len(readers), 1)
+    return readers[first:] + readers[:first]
+
+
+def _remember(table: dict[int, int], key: int, value: int) -> None:
+    table[key] = value
+    if len(table) > TEXTS_MAX:
+        del table[next(iter(table))]

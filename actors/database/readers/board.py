@@ -1,0 +1,122 @@
+"""Shared memory in which a server posts its commit index, its lease and its newest entries.
+
+One thread of the server writes, and its readers read without a lock. Every part has a checksum, so
+a reader notices what is being written or was overwritten, and asks by a message instead::
+
+    head     commit index, end of the lease, last news of the leader
+    slots    for each of the newest entries, by its index: where its data is
+    ring     the data of those entries
+
+A reader looks at the board after it has received a request. The system calls that have carried the
+request make everything visible that the server wrote before the request's client heard of it.
+"""
+
+from __future__ import annotations
+
+import mmap
+import os
+import struct
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import NamedTuple
+from zlib import crc32
+
+from rayft.actors.raft.messages import Entry, EntryKind
+
+__all__ = ["BOARD_BYTES", "Board", "Posting", "open_board", "shared_board"]
+
+# A reader applies the log twice a second at least. These suffice for that at the highest rates of
+# small writes.
+SLOTS = 4_096
+RING_BYTES = 2**21
+ENTRY_BYTES_MAX = RING_BYTES // 8
+
+_HEAD = struct.Struct("<qdd")
+_SLOT = struct.Struct("<qqBII")  # index, term, kind, place in the ring, length
+_SUM_BYTES = 4
+_HEAD_BYTES, _SLOT_BYTES = _HEAD.size + _SUM_BYTES, _SLOT.size + _SUM_BYTES
+_RING_AT = _HEAD_BYTES + SLOTS * _SLOT_BYTES
+BOARD_BYTES = _RING_AT + RING_BYTES
+
+
+class Posting(NamedTuple):
+    """What a server has posted last. Times are those of ``server_clock``."""
+
+    commit_index: int
+    # Until then, ``commit_index`` includes every write that has been acknowledged.
+    lease_until: float
+    # It includes those acknowledged before then. Negative infinity if the server knows no leader.
+    fresh_at: float
+
+
+class Board:
+    """Either end of a board. ``path`` is where other processes of this user and host open it."""
+
+    def __init__(self, memory: mmap.mmap | bytearray, path: str = "") -> None:
+        self.path = path
+        self._memory = memory
+        self._free_at = _RING_AT
+
+    def post(self, posting: Posting, entries: Sequence[Entry]) -> None:
+        """Publish newly committed entries, and then the server's state."""
+        memory = self._memory
+        for entry in entries:
+            size = len(entry.data)
+            if size > ENTRY_BYTES_MAX:
+                continue
+            at = self._free_at if self._free_at + size <= BOARD_BYTES else _RING_AT
+            self._free_at = at + size
+            memory[at : at + size] = entry.data
+            slot = _SLOT.pack(entry.index, entry.term, entry.kind, at, size)
+            place = _slot_at(entry.index)
+            memory[place : place + _SLOT_BYTES] = slot + _checksum(slot, entry.data)
+        head = _HEAD.pack(*posting)
+        memory[:_HEAD_BYTES] = head + _checksum(head)
+
+    def posting(self) -> Posting | None:
+        """The server's state; None before the first one, and while it is being written."""
+        stored = self._memory[:_HEAD_BYTES]
+        head = stored[:-_SUM_BYTES]
+        return Posting(*_HEAD.unpack(head)) if stored[-_SUM_BYTES:] == _checksum(head) else None
+
+    def entries(self, after: int, until: int) -> list[Entry]:
+        """The entries behind index ``after``, up to ``until`` or the first one that is missing."""
+        memory, found = self._memory, []
+        for index in range(after + 1, until + 1):
+            place = _slot_at(index)
+            stored = memory[place : place + _SLOT_BYTES]
+            slot_index, term, kind, at, size = _SLOT.unpack_from(stored)
+            if slot_index != index:
+                break
+            data = bytes(memory[at : at + size])
+            if stored[-_SUM_BYTES:] != _checksum(stored[:-_SUM_BYTES], data):
+                break
+            found.append(Entry(index, term, EntryKind(kind), data))
+        return found
+
+
+def shared_board() -> Board | None:
+    """Make a board in memory that no file system has; None where the system has no such memory."""
+    if sys.platform != "linux" or not hasattr(os, "memfd_create"):
+        return None
+    descriptor = os.memfd_create("rayft-board")
+    os.ftruncate(descriptor, BOARD_BYTES)
+    return Board(mmap.mmap(descriptor, BOARD_BYTES), f"/proc/{os.getpid()}/fd/{descriptor}")
+
+
+def open_board(path: str) -> Board | None:
+    """Map a server's board for reading; None if it has none, or it cannot be seen from here."""
+    try:
+        with Path(path).open("rb") as file:
+            return Board(mmap.mmap(file.fileno(), BOARD_BYTES, access=mmap.ACCESS_READ))
+    except (OSError, ValueError):
+        return None
+
+
+def _slot_at(index: int) -> int:
+    return _HEAD_BYTES + index % SLOTS * _SLOT_BYTES
+
+
+def _checksum(fields: bytes | bytearray, data: bytes = b"") -> bytes:
+    return crc32(data, crc32(fields)).to_bytes(_SUM_BYTES)

@@ -1,0 +1,161 @@
+"""Keeps a reader up with its server's log, and makes requests wait until it is new enough for them.
+
+A request first learns which log index it needs: from the board, or else by a question to the
+server, which serves all requests that came before it left. Then it waits until that is applied.
+Entries come from the board, or else by a message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from math import inf
+
+from msgspec import Struct
+
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.readers.board import Board, Posting
+from rayft.actors.database.readers.log_follower import LogFollower
+from rayft.actors.database.readers.messages import Entries, EntriesWanted, IndexWanted, ToServer
+from rayft.actors.raft.messages import Entry
+
+__all__ = ["Following", "Waiting"]
+
+# A request that has waited for so long is refused at the next tick.
+WAIT_SECONDS_MAX = 1.0
+
+
+class Waiting(Struct, eq=False, gc=False):
+    """A request, and the state that it needs."""
+
+    context: RequestContext
+    # Is called with whether the reader has that state. If not, it will not have it soon.
+    then: Callable[[RequestContext, bool], None]
+    # The writes that were acknowledged so long before the request came must be visible. None asks
+    # only for what the server knows to be committed, even if it has no leader.
+    staleness_seconds: float | None = None
+    index: int = 0  # such as that of a bookmark
+
+
+class Following:
+    """The requests that wait for a state, and the log that leads there. One thread at a time.
+
+    ``changed`` is called whenever the follower has a newer state, before any request goes on.
+    """
+
+    def __init__(
+        self,
+        follower: LogFollower,
+        board: Board | None,
+        executor: Executor,
+        send: Callable[[ToServer], None],
+        changed: Callable[[], None],
+    ) -> None:
+        self.committed = 0  # the highest index that is known to be committed
+        self._follower = follower
+        self._board = board
+        self._memory = executor.memory
+        self._clock = executor.runtime.clock
+        self._send = send
+        self._changed = changed
+        self._arrived: list[Waiting] = []
+        self._unasked: list[Waiting] = []  # they need a read index, and came after the question
+        self._asked: list[Waiting] | None = None  # None if no question is under way
+        self._unapplied: list[Waiting] = []
+        self._is_fetching = False
+        self._lacks_checkpoint = False  # the server has neither the next entries nor one, so far
+
+    def add(self, waiting: Waiting) -> None:
+        """Have a request go on in a later call of ``serve``."""
+        self._arrived.append(waiting)
+
+    def serve(self) -> None:
+        """Apply what is committed, and let the requests go on for which that is enough."""
+        now = self._clock()  # before the board is read (``raft/lease.py``)
+        posting = None if self._board is None else self._board.posting()
+        if posting is not None and posting.commit_index > self.committed:
+            self.committed = posting.commit_index
+        arrived, self._arrived = self._arrived, []
+        for waiting in arrived:
+            if waiting.index <= self.committed and _is_enough(posting, waiting, now):
+                waiting.index = self.committed
+                self._unapplied.append(waiting)
+            else:
+                self._unasked.append(waiting)
+        if self._unasked and self._asked is None:
+            self._asked, self._unasked = self._unasked, []
+            self._send(IndexWanted())
+        if self._follower.replica.applied_index < self.committed:
+            self._catch_up()
+        applied, unapplied = self._follower.replica.applied_index, self._unapplied
+        self._unapplied = [waiting for waiting in unapplied if waiting.index > applied]
+        for waiting in unapplied:
+            if waiting.index <= applied:
+                waiting.then(waiting.context, True)
+
+    def _catch_up(self) -> None:
+        if self._is_fetching or self._lacks_checkpoint:
+            return
+        replica = self._follower.replica
+        if self._board is not None:
+            self._apply(self._board.entries(replica.applied_index, self.committed))
+        if replica.applied_index < self.committed:
+            self._is_fetching = True
+            self._send(EntriesWanted(replica.applied_index))
+
+    def _apply(self, entries: Sequence[Entry]) -> None:
+        if entries:
+            self._follower.apply(entries)
+            self._memory.log_bytes += sum(len(entry.data) for entry in entries)
+            self._changed()
+
+    def on_index(self, index: int | None) -> None:
+        """Take the answer to the question that is under way."""
+        asked, self._asked = self._asked or [], None
+        self.committed = max(self.committed, index or 0)
+        for waiting in asked:
+            if index is None or waiting.index > self.committed:
+                waiting.then(waiting.context, False)
+            else:
+                waiting.index = self.committed
+                self._unapplied.append(waiting)
+
+    def on_entries(self, message: Entries) -> None:
+        self._is_fetching = False
+        self.committed = max(self.committed, message.committed)
+        if message.after != self._follower.replica.applied_index:  # a checkpoint was opened since
+            return
+        if message.entries is None:
+            self._lacks_checkpoint = not self._open_checkpoint()
+        else:
+            self._apply(message.entries)
+
+    def sweep(self, committed: int) -> None:
+        """Begin anew if there is a new checkpoint, and refuse what has waited for too long."""
+        self.committed, self._lacks_checkpoint = max(self.committed, committed), False
+        self._open_checkpoint()
+        since = self._clock() - WAIT_SECONDS_MAX
+        for queue in (self._unasked, self._asked or [], self._unapplied):
+            late = [waiting for waiting in queue if waiting.context.received < since]
+            queue[:] = [waiting for waiting in queue if waiting.context.received >= since]
+            for waiting in late:
+                waiting.then(waiting.context, False)
+
+    def _open_checkpoint(self) -> bool:
+        if not self._follower.open_checkpoint(self.committed):
+            return False
+        for waiting in self._unapplied:  # the executor has not gone back with the follower
+            waiting.index = self.committed
+        self._changed()
+        return True
+
+
+def _is_enough(posting: Posting | None, waiting: Waiting, now: float) -> bool:
+    """Whether a posting's commit index includes all that a request must see."""
+    staleness = waiting.staleness_seconds
+    if posting is None:
+        return False
+    if staleness is None or now < posting.lease_until:
+        return True
+    is_known = staleness > 0 and posting.fresh_at > -inf
+    return is_known and posting.fresh_at >= waiting.context.received - staleness

@@ -1,0 +1,113 @@
+"""Moves an explicit transaction from its reader to the leader, which goes on with its statement.
+
+The reader describes the transaction in its DECLINED reply, and the gateway copies that into a
+``Begin``. So the description travels between versions: append new fields, with defaults.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+
+from msgspec import Struct, msgpack, structs
+
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.database import View
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.execution.isolation.recording import (
+    SHORT_STATEMENTS_MAX,
+    Answered,
+    Recording,
+    nanoseconds,
+)
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import Begin
+from rayft.actors.database.state_machine.kept_views import KeptViews
+from rayft.graph.errors import ConflictError
+
+__all__ = ["adopt", "describe"]
+
+_NOT_RECORDED = "it has begun in read mode, in which no results are kept"
+_UNREAD = "one of its results had not been read to the end when it began to write"
+_STATE_GONE = (
+    "This transaction has to go on at the leader, which no longer has the state on which it began. "
+    "Nothing of it was done; run it again."
+)
+
+
+class _Moved(Struct, array_like=True):
+    """A transaction that has only read."""
+
+    database: int  # its number
+    index: int
+    began_ns: int  # the time of day
+    seconds: float  # for which it has been open
+    statements: list[Answered]
+    obstacle: str  # why the statements cannot run again; empty if they can
+
+
+def describe(context: RequestContext) -> Reply:
+    """The reply with which a reader declines a later statement of a transaction.
+
+    ``rows`` is the number of results that stay open in the reader.
+    """
+    transaction = context.transaction
+    assert transaction is not None and transaction.view is not None, "it has begun"
+    recording = transaction.recording
+    obstacle = _NOT_RECORDED if recording is None else recording.obstacle
+    moved = _Moved(
+        transaction.database.record.number,
+        transaction.view.index,
+        nanoseconds(transaction.began or 0),
+        context.received - transaction.began_at,
+        [] if recording is None else recording.answered(context.statement),
+        obstacle or (_UNREAD if transaction.cursors else ""),
+    )
+    cursors, body = len(transaction.cursors), msgpack.encode(moved)
+    return Reply(context.request.id, Status.DECLINED, moved.index, cursors, body=body)
+
+
+def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: View) -> None:
+    """Begin the transaction that a ``Begin`` describes, and run its statement, in any thread."""
+    request = context.request_as(Begin)
+    if not newest.term or newest.term != request.term:
+        executor.reply(context, context.reply(Status.NOT_LEADER, newest.term))
+        return
+    moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
+    view = kept.at(context.database, moved.index)
+    is_short = view is not None and len(moved.statements) <= SHORT_STATEMENTS_MAX
+    lane = executor.scheduler.short if is_short else executor.scheduler.long
+    lane(partial(_adopt, executor, moved, view, newest), context)
+
+
+def _adopt(
+    executor: Executor, moved: _Moved, kept: View | None, newest: View, context: RequestContext
+) -> Reply | None:
+    """Without a ``kept`` view, the earlier statements must give the same rows on the newest."""
+    transaction, record, binder = context.transaction, context.database.record, executor.binder
+    assert transaction is not None, "the dispatcher has opened it"
+    view = newest if kept is None else structs.replace(kept, index=moved.index)
+    assert view.ids is not None, "a leader's view"
+    try:
+        if record.number != moved.database or (kept is None and moved.obstacle):
+            raise ConflictError(_STATE_GONE)
+        engine = binder.engine(record)
+        prepared = [engine.prepare(statement.request.query) for statement in moved.statements]
+        for one in prepared:
+            transaction.rights |= binder.bind(context.request, record, one).rights
+        with transaction.mutex:
+            query_limits, runtime = executor.limits_of(transaction), executor.runtime
+            recording = Recording(
+                engine, view.root, view.ids, query_limits, runtime, False, moved.began_ns
+            )
+            transaction.view, transaction.recording = view, recording
+            recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
+            if kept is None:
+                recording.verify()
+            transaction.work, transaction.began = recording.work, recording.began
+            transaction.statements = max(len(prepared), 1)
+            transaction.began_at -= moved.seconds
+    except Exception as error:
+        return failure(context.request, error)
+    executor.run(context)
+    return None

@@ -1,0 +1,27 @@
+"""Guesses from its keywords whether a statement writes, for whoever has not parsed it."""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import Final
+
+__all__ = ["may_write"]
+
+# So much of a text is looked at. What is remembered takes some MiB at most.
+CHARS_MAX: Final = 2_048
+
+# A keyword counts unless it is a property, a label, a parameter or a key of a map.
+_WRITING: Final = re.compile(
+    r"(?<![.:$])\b(?:create|merge|set|delete|remove|insert|drop|foreach)\b(?!\s*:)", re.IGNORECASE
+)
+
+
+def may_write(query: str) -> bool:
+    """Whether a text has a keyword that writes. A wrong guess must cost nothing but time."""
+    return _has_keyword(query[:CHARS_MAX])
+
+
+@lru_cache(maxsize=4_096)
+def _has_keyword(text: str) -> bool:
+    return _WRITING.search(text) is not None

@@ -1,0 +1,69 @@
+"""Known bugs of reads that do not pass their server, for ``mutations.py``."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Any
+
+import pytest
+
+from rayft.actors.database.execution.isolation.recording import Recording
+from rayft.actors.database.readers.board import Board, Posting
+from rayft.actors.database.readers.following import Following
+from rayft.actors.database.readers.reader import Reader
+
+__all__ = ["PATCHES"]
+
+
+def stale_lease_on_board(patch: pytest.MonkeyPatch) -> None:
+    """a reader relies on a lease that has ended"""
+    post = Board.post
+
+    def post_(self: Board, posting: Posting, entries: Any) -> None:
+        post(self, posting._replace(lease_until=posting.lease_until and inf), entries)
+
+    patch.setattr(Board, "post", post_)
+
+
+def stale_right_in_reader(patch: pytest.MonkeyPatch) -> None:
+    """a reader takes changed users at its next tick, not with their log entry"""
+    update, sweep = Reader._update, Reader._sweep
+
+    def update_(self: Reader) -> None:
+        guard, users = self.executor.guard, self.follower.replica.users
+        with pytest.MonkeyPatch.context() as inner:
+            if len(users.records()) == len(guard.users.records()):
+                inner.setattr(self.executor, "set_users", lambda *_: None)
+            update(self)
+
+    def sweep_(self: Reader, tick: Any) -> None:
+        if (replica := self.follower.replica).applied_index >= self._executor_index:
+            self.executor.set_users(replica.users, replica.applied_index)
+        sweep(self, tick)
+
+    patch.setattr(Reader, "_update", update_)
+    patch.setattr(Reader, "_sweep", sweep_)
+
+
+def read_joins_earlier_question(patch: pytest.MonkeyPatch) -> None:
+    """a read takes the read index that was asked for before it came"""
+    on_index = Following.on_index
+
+    def on_index_(self: Following, index: int | None) -> None:
+        self._asked, self._unasked = [*(self._asked or ()), *self._unasked], []
+        on_index(self, index)
+
+    patch.setattr(Following, "on_index", on_index_)
+
+
+def moved_without_its_reads(patch: pytest.MonkeyPatch) -> None:
+    """a transaction that moves to the leader leaves what it has read behind"""
+    patch.setattr(Recording, "answered", lambda *_: [])
+
+
+PATCHES = (
+    stale_lease_on_board,
+    stale_right_in_reader,
+    read_joins_earlier_question,
+    moved_without_its_reads,
+)
