@@ -1,5 +1,13 @@
 """Columns that nobody asks for any more are dropped before rows are multiplied.
 
+``MATCH (u:User) WITH u, u.bio AS bio MATCH (u)-[r:KNOWS]->(f) RETURN f``::
+
+    Projection f                        Projection f
+    Expand(All) (u)-[r:KNOWS]->(f)      Expand(All) (u)-[:KNOWS]->(f)
+    Projection u, u.bio AS bio          Prune
+    NodeByLabelScan u:User              Projection u, u.bio AS bio
+                                        NodeByLabelScan u:User
+
 The rule goes from the result down with the set of names that are needed, and puts a ``Prune``
 under every node that copies rows (an expansion copies each input row once for every relationship).
 An ``Expand`` does not even make columns that nobody needs, and a path that nobody needs is not

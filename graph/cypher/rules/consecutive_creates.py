@@ -1,7 +1,12 @@
 """Consecutive CREATE clauses become one: one write set for all of them.
 
-``CREATE (a) CREATE (b)`` is the same as ``CREATE (a), (b)`` unless the second reads what the first
-made. Scripts that build a graph in one statement have hundreds of such clauses in a row.
+``CREATE (a:User) CREATE (a)-[:WROTE]->(b)``::
+
+    Create (b), (a)-[anon:WROTE]->(b)      Create (a:User), (b), (a)-[anon:WROTE]->(b)
+    Create (a:User)
+
+That is the same unless the second clause reads what the first made. Scripts that build a graph in
+one statement have hundreds of such clauses in a row.
 """
 
 from __future__ import annotations

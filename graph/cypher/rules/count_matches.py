@@ -1,13 +1,14 @@
 """Matches that are only counted are not listed: a row says how many of them it stands for.
 
-``MATCH (f:Forum)-[:MEMBER]->(:Person)-[:LIKES]->(:Post) RETURN f.id, count(*)``::
+``MATCH (u:User)-[r:KNOWS]->(f)-[:WROTE]->(p:Post) RETURN count(*) AS n``::
 
-    Aggregation f.id, count(*)               Aggregation f.id, sum(@matches)
-    Filter :Post                             CountMatches (f)-[:MEMBER]->(:Person)-[:LIKES]->(:Post)
-    Expand -[:LIKES]->                           by f
-    Filter :Person                           NodeLabelScan f:Forum
-    Expand (f)-[:MEMBER]->
-    NodeLabelScan f:Forum
+    EagerAggregation count(*) AS n           EagerAggregation sum(anon) AS n
+    Filter p:Post                            CountMatches (u)-[:KNOWS]->(f), (f)-[:WROTE]->(p) ...
+    Expand(All) (f)-[:WROTE]->(p)              Projection 1 AS anon
+    Filter u:User                              Filter p:Post
+    RelationshipScan (u)-[r:KNOWS]->(f)        Expand(All) (f)-[:WROTE]->(p)
+                                               Filter u:User
+                                               RelationshipScan (u)-[r:KNOWS]->(f)
 
 That is possible below DISTINCT, below aggregates that ignore duplicates or can take a weight, and
 in a pattern that is counted or must exist, as long as the steps between handle each row alone and
@@ -18,6 +19,13 @@ Larson 1995).
 
 The count of one relationship whose far end nobody looks at is a node's ``Degree``. That has no
 fixed cost, so it is used however few rows are expected.
+
+``MATCH (u:User) RETURN u, COUNT { (u)-[:KNOWS]->() } AS n``::
+
+    Projection u, anon AS n                Projection u, anon AS n
+    RollUpApply COUNT { ... } AS anon      Degree (u)-[:KNOWS]->()
+      Expand(All) (u)-[:KNOWS]->()         NodeByLabelScan u:User
+    NodeByLabelScan u:User
 """
 
 from __future__ import annotations

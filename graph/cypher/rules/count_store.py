@@ -1,4 +1,12 @@
-"""Answers counts of nodes, property values and relationships from the store's counters."""
+"""Answers counts of nodes, property values and relationships from the store's counters.
+
+``MATCH (u:User) RETURN count(u) AS n``::
+
+    EagerAggregation count(u) AS n      NodeCountFromCountStore count( (:User) ) AS n
+    NodeByLabelScan u:User
+
+The input must be a bare scan, and each aggregate a count that the store keeps.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,18 @@
 """Where duplicates do not matter, a pattern of several relationships only needs its ends.
 
-``MATCH (a)-->()-->()-->(b) RETURN DISTINCT b`` asks for a set of nodes. The operators of a pattern
-enumerate its walks, of which there may be a thousand for each of these nodes; ``ExpandEnds`` keeps
-a node once for each hop instead, and its operator says why that is exact.
+``MATCH (a:User {id: $id})-[q]->(x)-[r]->(y)-[s]->(b) RETURN DISTINCT b``::
+
+    Distinct b                            Distinct b
+    Projection b                          Projection b
+    Expand(All) (y)-[]->(b)               Expand(Ends) (a)-[]->()-[]->()-[]->(b)
+    Expand(All) (x)-[r]->(y)              Filter a.id = $id
+    Expand(All) (a)-[q]->(x)              NodeByLabelScan a:User {id: $id}
+    Filter a.id = $id
+    NodeByLabelScan a:User {id: $id}
+
+The statement asks for a set of nodes. The operators of a pattern enumerate its walks, of which
+there may be a thousand for each of these nodes; ``ExpandEnds`` keeps a node once for each hop
+instead, and its operator says why that is exact.
 
 A chain of ``Expand`` qualifies if nobody asks for what lies on the way: its inner nodes and its
 relationships but for the rule that no relationship is used twice. Walks are better where they are

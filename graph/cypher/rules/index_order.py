@@ -1,5 +1,17 @@
 """ORDER BY, ``min`` and ``max`` take their order from a range index.
 
+With an index on ``:Post(at)``:
+
+``MATCH (u:User)-[r:WROTE]->(p:Post) RETURN p ORDER BY p.at LIMIT 10``::
+
+    Projection p                             Projection p
+    Top anon ASC LIMIT 10                    Limit LIMIT 10
+    Projection p.at AS anon                  Projection p
+    Projection p                             Filter p:Post
+    Filter p:Post                            Filter u:User
+    Filter u:User                            Expand(All) (p)<-[r:WROTE]-(u)
+    RelationshipScan (u)-[r:WROTE]->(p)      NodeIndexRange RANGE INDEX p:Post(at) ASC
+
 The rule follows the sort columns down the plan, through the *steps* that lie between, to the leaf
 that finds the node or relationship whose properties they are. If an index gives those in the wanted
 order (``ordered_access.py``), it becomes the leaf, and the sort goes. A LIMIT then ends the whole

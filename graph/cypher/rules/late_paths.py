@@ -1,14 +1,16 @@
 """A path is built only for the rows that pass the filters after it, and not for its length.
 
-    MATCH p = (a)-[r*]->(b) WHERE b.last RETURN length(p)
+``MATCH p = (a:User)-[r*]->(b) WHERE NOT (b)-->() RETURN length(p) AS n``::
 
-    Project length(p)             Project size(r)
-    Filter b.last                 BuildPath p         (``columns.py`` then drops it)
-    BuildPath p                   Filter b.last
-    VariableExpand r              VariableExpand r
+    Projection length(p) AS n                  Projection size(r) AS n
+    SemiApply NOT EXISTS { ... }               BuildPath p = (a)-[r]-(b)
+      Expand(All) (b)-[anon]->(anon)           SemiApply NOT EXISTS { ... }
+    BuildPath p = (a)-[r]-(b)                    Expand(All) (b)-[anon]->(anon)
+    VarLengthExpand(All) (a)-[r*1..]->(b)      VarLengthExpand(All) (a)-[r*1..]->(b)
+    NodeByLabelScan a:User                     NodeByLabelScan a:User
 
-An expansion gives its lists of relationships without making them (``values/lazy_lists.py``), so
-``size(r)`` costs the same for any length.
+``columns.py`` then drops this ``BuildPath``. An expansion gives its lists of relationships without
+making them (``values/lazy_lists.py``), so ``size(r)`` costs the same for any length.
 """
 
 from __future__ import annotations

@@ -1,7 +1,14 @@
 """Where only the least length of the paths between two nodes matters, no path is made.
 
-``MATCH p = (a)-[*]-(b) RETURN b, min(length(p))`` asks for distances. This rule lets the expansion
-give the length as a column of its own. Then nobody needs the path, and ``reach.py`` can replace the
+``MATCH p = (a:User)-[r*]->(b) RETURN b, min(length(p)) AS hops``::
+
+    EagerAggregation b, min(length(p)) AS hops      EagerAggregation b, min(anon) AS hops
+    BuildPath p = (a)-[r]-(b)                       BuildPath p = (a)-[r]-(b)
+    VarLengthExpand(All) (a)-[r*1..]->(b)           VarLengthExpand(All) (a)-[r*1..]->(b)
+    NodeByLabelScan a:User                          NodeByLabelScan a:User
+
+The statement asks for distances. This rule lets the expansion give the length as a column of its
+own. Then nobody needs the path, so ``columns.py`` drops it, and ``reach.py`` can replace the
 enumeration by a search. The least length also decides ``WHERE length(p) <= $n``.
 """
 

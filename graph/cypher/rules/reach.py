@@ -1,5 +1,12 @@
 """Where duplicates do not matter, a variable-length pattern only needs the nodes it reaches.
 
+``MATCH (a:User)-[*]->(b) RETURN DISTINCT b``::
+
+    Distinct b                                Distinct b
+    Projection b                              Projection b
+    VarLengthExpand(All) (a)-[*1..]->(b)      VarLengthExpand(Pruning) (a)-[*1..]->(b)
+    NodeByLabelScan a:User                    NodeByLabelScan a:User
+
 Enumerating trails takes time exponential in their length; reaching nodes level by level takes time
 linear in the graph. ``operators/paths/reach.py`` says why that finds the ends of all trails.
 

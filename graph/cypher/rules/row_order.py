@@ -1,5 +1,11 @@
 """Whether a subquery that writes may run for many outer rows at once.
 
+``MATCH (u:User) CALL (u) { CREATE (u)-[r:WROTE]->(p) }``::
+
+    SubqueryForeach sees u; row by row      SubqueryForeach sees u
+      Create (p), (u)-[r:WROTE]->(p)          Create (p), (u)-[r:WROTE]->(p)
+    NodeByLabelScan u:User                  NodeByLabelScan u:User
+
 It must be as if it ran for one row after another, each seeing what those before it wrote. The
 write operators themselves keep to that for the rows that they are given: SET goes in waves, MERGE
 finds what earlier rows created. So the rows may run together if

@@ -1,4 +1,15 @@
-"""Turns a filter on a pattern's existence into a semi-join, without a boolean column."""
+"""Turns a filter on a pattern's existence into a semi-join, without a boolean column.
+
+``MATCH (u:User) WHERE NOT (u)-[:WROTE]->() RETURN u``::
+
+    Projection u                                Projection u
+    Filter NOT anon                             SemiApply NOT EXISTS { ... }
+    RollUpApply EXISTS { ... } AS anon            Expand(All) (u)-[anon:WROTE]->(anon)
+      Expand(All) (u)-[anon:WROTE]->(anon)      NodeByLabelScan u:User
+    NodeByLabelScan u:User
+
+The filter must be the test alone, or its negation, and lie directly above it.
+"""
 
 from __future__ import annotations
 

@@ -1,12 +1,20 @@
 """Aggregates over different branches of a pattern do not need the product of those branches.
 
-``MATCH (p) OPTIONAL MATCH (p)-->(a) OPTIONAL MATCH (p)<--(b)
-RETURN p, count(DISTINCT a) AS x, count(DISTINCT b) AS y``::
+``MATCH (u:User)-[r:KNOWS]->(a), (u)-[s:WROTE]->(b) RETURN u, count(DISTINCT a) AS x,
+count(DISTINCT b) AS y``::
 
-    Aggregation p, x, y          Aggregation p, max(x), max(y)
-    Optional (p)<--(b)           Union
-    Optional (p)-->(a)             Aggregation p, x, with null for y, over the same steps
-    AllNodesScan p                 Aggregation p, y, with null for x, over the same steps
+    EagerAggregation u, count(DISTINCT a) AS x, ...     EagerAggregation u, max(x) AS x, max(y) AS y
+    Expand(All) (u)-[r:KNOWS]->(a)                      Union u, x, y
+    Filter u:User                                         Projection null AS y
+    RelationshipScan (u)-[s:WROTE]->(b)                   EagerAggregation u, count(DISTINCT a) AS x
+                                                          Expand(All) (u)-[r:KNOWS]->(a)
+                                                          Filter u:User
+                                                          RelationshipScan (u)-[s:WROTE]->(b)
+                                                          Projection null AS x
+                                                          EagerAggregation u, count(DISTINCT b) AS y
+                                                          Expand(All) (u)-[r:KNOWS]->(a)
+                                                          Filter u:User
+                                                          RelationshipScan (u)-[s:WROTE]->(b)
 
 Each part has the same groups, and asks for one branch, so ``count_matches.py`` sums up the others.
 The steps run once for each part: they must not write, be random, or give their rows an order.

@@ -1,5 +1,15 @@
 """A plan that is too deep for the interpreter's stack is cut into stages.
 
+With stages of two steps, where real ones have 32:
+
+``UNWIND $x AS a UNWIND a AS b UNWIND b AS c RETURN c``::
+
+    Projection c        Stages
+    Unwind b AS c         Unwind a AS b
+    Unwind a AS b         Unwind $x AS a
+    Unwind $x AS a        Projection c
+                          Unwind b AS c
+
 Rules, the compiler and running operators each take a few frames of the stack for every step of a
 plan, and the interpreter allows about 1,000. Scripts and language models write statements with
 hundreds of clauses, which make one long chain of steps. Stages lie side by side, so the depth of

@@ -1,7 +1,25 @@
 """LIMIT spares the work for rows that it drops.
 
-ORDER BY with LIMIT keeps only the rows that can be in the result (top-k). Both then move below the
-steps that only add columns, so that those are computed for the rows of the result alone.
+ORDER BY with LIMIT keeps only the rows that can be in the result (top-k).
+
+``MATCH (u:User) RETURN u.name AS name ORDER BY name LIMIT 3``::
+
+    Projection name                Projection name
+    Limit LIMIT 3                  Top name ASC LIMIT 3
+    Sort name ASC                  Projection u.name AS name
+    Projection u.name AS name      NodeByLabelScan u:User
+    NodeByLabelScan u:User
+
+``Top`` and ``Limit`` then move below the steps that only add columns and have no state, so that
+those are computed for the rows of the result alone.
+
+``MATCH (u:User) RETURN u.bio AS bio, u.age AS age ORDER BY age LIMIT 3``::
+
+    Projection bio, age                        Projection bio, age
+    Top age ASC LIMIT 3                        Projection u.bio AS bio, u.age AS age
+    Projection u.bio AS bio, u.age AS age      Top anon ASC LIMIT 3
+    NodeByLabelScan u:User                     Projection u.age AS anon
+                                               NodeByLabelScan u:User
 """
 
 from __future__ import annotations

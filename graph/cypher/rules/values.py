@@ -1,8 +1,14 @@
 """A scan that looks for one value of a property need not look at every node.
 
-``MATCH (n {id: $id})`` without an index is a scan with a filter above it. The filter's value goes
-to the scan as a hint: the store finds an integer or a string by comparing the cells of one column,
-without making ids and vectors of all nodes. The filter stays, so the hint may find too much.
+``MATCH (u:User {id: $id}) RETURN u``::
+
+    Projection u                Projection u
+    Filter u.id = $id           Filter u.id = $id
+    NodeByLabelScan u:User      NodeByLabelScan u:User {id: $id}
+
+Without an index, such a lookup is a scan with a filter above it. The filter's value goes to the
+scan as a hint: the store finds an integer or a string by comparing the cells of one column, without
+making ids and vectors of all nodes. The filter stays, so the hint may find too much.
 """
 
 from __future__ import annotations
