@@ -119,7 +119,9 @@ def _is_copy(array: object) -> bool:
 def _adjacency_bytes(old: Adjacency, new: Adjacency) -> int:
     if old is new:
         return 0
-    size, pairs = _own_parts(old.groups, new.groups)
+    (before, _), (groups, buffered_bytes) = old.unbuffered(), new.unbuffered()
+    size, pairs = _own_parts(before, groups)
+    size += buffered_bytes
     for other, group in pairs:
         size += _PIECE_BYTES + _EDIT_BYTES * group.latest_count
         size += sum(run.heap_bytes for run in group.runs if other is None or run not in other.runs)

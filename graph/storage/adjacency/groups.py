@@ -103,7 +103,7 @@ class Group:
         self._newest: Entries | None = None  # the latest entries, ordered
         self._joined: _Joined | None = None
 
-    def copy(self, epoch: Epoch) -> Group:
+    def copy(self, epoch: Epoch | None) -> Group:
         twin = Group.__new__(Group)
         twin.epoch, twin.runs, twin.size = epoch, self.runs, self.size
         twin.dead, twin.nodes_with_dead = self.dead, self.nodes_with_dead
@@ -152,15 +152,15 @@ class Group:
         self.latest_count += 1
         self.size += 1
 
-    def append(self, entries: bytes, table: RelationshipTable) -> None:
+    def append(self, entries: bytes, table: RelationshipTable | None) -> None:
         """Add entries that are given as a piece of an ``Unsorted`` chain.
 
-        A batch that is spread over a large graph calls this for each group, with a few entries.
+        Without a ``table``, a merge keeps the dead entries.
         """
         self._fold(entries, table)
         self.size += len(entries) // ENTRY_BYTES
 
-    def _fold(self, added: bytes, table: RelationshipTable) -> None:
+    def _fold(self, added: bytes, table: RelationshipTable | None) -> None:
         """Move the latest entries and ``added`` into the tail, and merge that if it is full."""
         if self.latest_count:
             added += self.latest_table().T.tobytes()
@@ -209,8 +209,8 @@ class Group:
         bits = np.frombuffer(self.nodes_with_dead.to_bytes(CHUNK_IDS // 8, "little"), np.uint8)
         return np.unpackbits(bits, bitorder="little").view(np.bool_)
 
-    def _live(self, entries: Entries, table: RelationshipTable) -> Entries:
-        if not self.dead:
+    def _live(self, entries: Entries, table: RelationshipTable | None) -> Entries:
+        if not self.dead or table is None:
             return entries
         suspects = self.marked_nodes().take(entries[0] >> TYPE_BITS)
         if not suspects.any():

@@ -16,6 +16,7 @@ from itertools import pairwise
 
 import numpy as np
 
+from rayft.graph.storage.adjacency.buffer import BufferedGroups
 from rayft.graph.storage.adjacency.flat import FlatCopy, FlatLists, flat_copy
 from rayft.graph.storage.adjacency.gather import Stretches
 from rayft.graph.storage.adjacency.groups import Group, node_bits
@@ -50,6 +51,8 @@ Incident = tuple[Sequence[int], Sequence[int]]  # of one node: relationship ids,
 # That is too slow for a batch of ``_BULK_ENTRIES`` that is spread over the groups of a large graph.
 _FEW_ENTRIES = 6
 _BULK_ENTRIES = 512
+# Such a batch is buffered if it touches so many groups, with fewer than so many entries for each.
+_BUFFERED_GROUPS_MIN, _BUFFERED_ENTRIES_MAX = 64, 256
 # A node with more entries in a run gives views of them: the reader may want only the first few.
 LISTED_MAX = 256
 # The unit of a debt is the time that one run costs an expansion. In that time, so many nodes are
@@ -75,14 +78,16 @@ class Adjacency:
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch
-        self.groups: dict[int, Group] = {}  # or what stands for it: ``stored/parts.py``
+        # Or what stands for the dictionary: also that of ``stored/parts.py``.
+        self.groups: dict[int, Group] | BufferedGroups = {}
         # Each with whether it is exact, so that its marks do not concern this adjacency.
         self._copies: dict[Selection, tuple[FlatCopy, bool]] = {}
         self._debts: dict[Selection, int] = {}  # shared with all forks
 
     def copy(self, epoch: Epoch) -> Adjacency:
         twin = Adjacency.__new__(Adjacency)
-        twin.epoch, twin.groups = epoch, self.groups.copy()
+        twin.epoch, groups = epoch, self.groups
+        twin.groups = groups.fork() if type(groups) is BufferedGroups else groups.copy()
         twin._copies, twin._debts = self._copies.copy(), self._debts
         return twin
 
@@ -125,12 +130,24 @@ class Adjacency:
         if order is not None:
             entries = entries.take(order, axis=0)
         few, data = _FEW_ENTRIES if len(nodes) < _BULK_ENTRIES else 0, entries.tobytes()
+        if not few and _BUFFERED_GROUPS_MIN <= len(groups) > len(nodes) // _BUFFERED_ENTRIES_MAX:
+            ends = pairwise([ENTRY_BYTES * cut for cut in cuts])
+            parts = [data[start:stop] for start, stop in ends]
+            self._buffer(dict(zip(groups, parts, strict=True)), len(data))
+            return
         for group, (start, stop) in zip(map(self._own, groups), pairwise(cuts), strict=True):
             if stop - start > few:
                 group.append(data[ENTRY_BYTES * start : ENTRY_BYTES * stop], table)
                 continue
             for entry in map(tuple, entries[start:stop].tolist()):
                 group.append_one(entry, table)
+
+    def _buffer(self, parts: dict[int, bytes], size_bytes: int) -> None:
+        buffered = self.groups
+        if not isinstance(buffered, BufferedGroups):
+            buffered = BufferedGroups(buffered.copy())
+        buffered.add(parts, size_bytes)
+        self.groups = buffered.copy() if buffered.is_full else buffered
 
     def remove(self, table: RelationshipTable, numbers: IntArray, nodes: IntArray) -> None:
         """Count one deleted entry for each element of ``nodes`` (repeats allowed)."""
@@ -398,7 +415,15 @@ class Adjacency:
 
     def memory_bytes(self) -> int:
         """An estimate of the bytes of all entries, shared and mapped ones included."""
-        return sum([8_192 * len(group.runs) + 12 * group.size for group in self.groups.values()])
+        groups, size_bytes = self.unbuffered()
+        return size_bytes + sum([8_192 * len(one.runs) + 12 * one.size for one in groups.values()])
+
+    def unbuffered(self) -> tuple[dict[int, Group], int]:
+        """The groups without what is buffered for them, and the bytes of that."""
+        groups = self.groups
+        return (
+            (groups.base, groups.size_bytes) if isinstance(groups, BufferedGroups) else (groups, 0)
+        )
 
 
 def _are_few(ids: IntArray) -> bool:

@@ -26,6 +26,7 @@ import numpy as np
 
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.adjacency import Adjacency
+from rayft.graph.storage.adjacency.buffer import BufferedGroups
 from rayft.graph.storage.adjacency.groups import ALL_NODES, Group
 from rayft.graph.storage.adjacency.runs import (
     TYPE_BITS,
@@ -205,7 +206,9 @@ def adopt_groups(adjacency: Adjacency, source: Source) -> None:
     if isinstance(groups := adjacency.groups, Unopened):
         groups.locate(source)
         return
-    for group in list(groups.values()):
+    if isinstance(groups, BufferedGroups) and groups.is_read:
+        groups = adjacency.groups = groups.copy()
+    for group in groups.made() if isinstance(groups, BufferedGroups) else list(groups.values()):
         runs = _stored_runs(group.runs, source)
         if runs != group.runs:
             group.runs, group.legacy = runs, None

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import tracemalloc
 from collections import defaultdict
+from copy import copy
 from random import Random
 
 import numpy as np
@@ -11,7 +12,7 @@ import pytest
 from neo4j.time import Date
 
 from rayft.graph.errors import ConflictError
-from rayft.graph.storage.adjacency import groups, runs
+from rayft.graph.storage.adjacency import buffer, groups, lists, runs
 from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec
@@ -57,25 +58,25 @@ class Modelled:
         self.edges = {key: self.edges[key] for key in self.edges.keys() - set(ids)}
 
     def check(self, direction: str, types: tuple[str, ...] | None) -> None:
-        root, lists = self.root, defaultdict(list)
+        root, entries = self.root, defaultdict(list)
         for number, (name, source, target) in self.edges.items():
             if types is None or name in types:
                 if direction != "in":
-                    lists[source].append((0, root.type_id(name), number, target))
+                    entries[source].append((0, root.type_id(name), number, target))
                 if direction == "in" or (direction == "both" and source != target):
-                    lists[target].append((1, root.type_id(name), number, source))
+                    entries[target].append((1, root.type_id(name), number, source))
         shuffled = self.rng.choices([*self.nodes, -1, 2**45], k=150)
         for nodes in (self.nodes, shuffled, shuffled[:5], self.nodes[:1]):
             found = [part.tolist() for part in root.expand(np.array(nodes), direction, types)]
-            expected = [(row, *e[2:]) for row, n in enumerate(nodes) for e in sorted(lists[n])]
+            expected = [(row, *e[2:]) for row, n in enumerate(nodes) for e in sorted(entries[n])]
             assert list(zip(*found, strict=True)) == expected
             degrees = root.degree(np.array(nodes), direction, types).tolist()
-            assert degrees == [len(lists[node]) for node in nodes]
+            assert degrees == [len(entries[node]) for node in nodes]
             assert max(degrees) <= root.degree_max(direction, types)
             assert (root.degree_bounds(np.array(nodes), direction, types) >= degrees).all()
         for node in self.nodes[:2] + shuffled[:8]:
             pairs = list(zip(*root.expander(direction, types)(node), strict=True))
-            assert pairs == [entry[2:] for entry in sorted(lists[node])]
+            assert pairs == [entry[2:] for entry in sorted(entries[node])]
             between = root.connector(direction, types)(node, self.nodes[1])[0]
             assert sorted(between) == sorted(one for one, end in pairs if end == self.nodes[1])
 
@@ -182,3 +183,57 @@ def test_a_matrix_needs_room_in_the_cache_only_for_what_stays(monkeypatch) -> No
     for bytes_max, is_made in ((500 * 10, False), (500 * 30, True)):
         monkeypatch.setattr(COPIES, "bytes_max", bytes_max)
         assert (graph.root.adjacency_matrix(None, "out", None) is not None) == is_made
+
+
+@pytest.mark.parametrize(
+    "seed", [0, *[pytest.param(seed, marks=pytest.mark.slow) for seed in range(1, 30)]]
+)
+def test_forks_of_a_buffered_load_have_their_own_relationships(seed: int, monkeypatch) -> None:
+    monkeypatch.setattr(groups, "_TAIL_MAX", 20)
+    monkeypatch.setattr(groups, "_DEAD_SPARE", 0)
+    monkeypatch.setattr(lists, "_BULK_ENTRIES", 8)
+    monkeypatch.setattr(lists, "_BUFFERED_GROUPS_MIN", 2)
+    monkeypatch.setattr(buffer, "_BATCHES_MAX", 6)
+    graphs, store, buffered = [Modelled(seed)], BlockStore(), 0
+    rng = graphs[0].rng
+    for _ in range(60):
+        graph, action = rng.choice(graphs[-3:]), rng.randrange(12)
+        if action < 6:
+            graph.create(rng.choice([1, 40, 40]))
+        elif action == 6:
+            graph.delete(rng.choice([1, 60]))
+        elif action == 7:
+            graphs.append(twin := copy(graph))
+            twin.root, twin.edges = graph.root.fork(), dict(graph.edges)
+        elif action == 8:
+            store.version = rng.choice([LEGACY_VERSION, VERSION, VERSION])
+            store.write(rng.choice(graphs).root)
+            adopt(graph.root, store)
+        elif action == 9:
+            graph.root.expand(np.array([rng.choice(graph.nodes)]), "both", None)
+        else:
+            graph.check("both", rng.choice(SELECTIONS[:2]))
+        buffered += graph.root.topology.outgoing.unbuffered()[1] > 0
+    for graph in graphs:
+        graph.check("both", None)
+    assert buffered
+
+
+def test_a_load_changes_each_group_once_for_many_batches(monkeypatch) -> None:
+    root, store, write_set = Root.empty(), BlockStore(), WriteSet()
+    nodes = np.arange(0, 100 * 4_096, 512)
+    write_set.create_nodes(nodes, (), {})
+    root.apply(write_set)
+    appended, append = [], groups.Group.append
+    monkeypatch.setattr(groups.Group, "append", lambda *given: appended.append(append(*given)))
+    for batch in range(10):
+        write_set = WriteSet()
+        write_set.create_relationships(np.arange(800) + 800 * batch, "R", nodes, nodes[::-1], {})
+        (root := root.fork()).apply(write_set)
+    assert root.degree(nodes[:1], "out", None).tolist() == [10] and len(appended) == 1
+    store.write(root)
+    adopt(root, store)
+    assert len(appended) == 2 * 100
+    for side in root.topology.sides():
+        assert type(side.groups) is dict
+        assert not any(run.heap_bytes for group in side.groups.values() for run in group.runs)

@@ -1,0 +1,99 @@
+"""A write buffer across groups, for loads whose batches are spread over a large graph.
+
+Such a batch has a few entries for each of thousands of groups, and to change a group costs as much
+as a hundred entries. So the batches are only cut by group and kept. A group takes in its pieces
+when somebody asks for it, and all groups do when the buffer is full.
+
+What a group is after a batch is the same for all forks that have this batch. So the batch keeps it,
+and a reader, a checkpoint and the next write do that work once between them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, MutableMapping
+from typing import NamedTuple
+
+from rayft.graph.storage.adjacency.groups import Group
+
+__all__ = ["BufferedGroups"]
+
+# A reader of one group looks into each batch, and a full buffer holds up one write.
+_BATCHES_MAX = 64
+_BYTES_MAX = 24 * 2**20
+_NO_GROUP = Group(None)
+
+
+class _Batch(NamedTuple):
+    pieces: dict[int, bytes]  # by group: entries as ``Group.append`` takes them
+    groups: dict[int, Group]  # those that were asked for while this was the last batch
+
+
+class BufferedGroups(MutableMapping[int, Group]):
+    """Stands for an adjacency's dictionary of groups. Any thread may read while none writes.
+
+    ``base`` has the groups without the entries of the batches, which take ``size_bytes``.
+    """
+
+    def __init__(self, base: dict[int, Group]) -> None:
+        self.base = base
+        self.size_bytes = 0
+        self._batches: tuple[_Batch, ...] = ()
+        self._included: dict[int, int] = {}  # by group: how many batches ``base`` has already
+
+    def fork(self) -> BufferedGroups:
+        twin = BufferedGroups(self.base.copy())
+        twin.size_bytes, twin._batches = self.size_bytes, self._batches
+        twin._included = self._included.copy()
+        return twin
+
+    def add(self, pieces: dict[int, bytes], size_bytes: int) -> None:
+        self._batches += (_Batch(pieces, {}),)
+        self.size_bytes += size_bytes
+        self.base.update(dict.fromkeys(pieces.keys() - self.base.keys(), _NO_GROUP))
+
+    @property
+    def is_full(self) -> bool:
+        return len(self._batches) >= _BATCHES_MAX or self.size_bytes >= _BYTES_MAX
+
+    @property
+    def is_read(self) -> bool:
+        """Whether all groups of the last batch have been asked for, as a checkpoint does."""
+        last = self._batches[-1]
+        return last.pieces.keys() <= last.groups.keys() | self._included.keys()
+
+    def made(self) -> list[Group]:
+        """The groups that exist as objects, with or without the entries of the batches."""
+        later = [group for batch in self._batches for group in batch.groups.copy().values()]
+        return [*self.base.values(), *later]
+
+    def copy(self) -> dict[int, Group]:
+        return {number: self[number] for number in self.base}
+
+    def __getitem__(self, number: int) -> Group:
+        group, pieces, maker = self.base[number], [], None
+        for batch in reversed(self._batches[self._included.get(number, 0) :]):
+            if (known := batch.groups.get(number)) is not None:
+                group, maker = known, batch
+                break
+            if (piece := batch.pieces.get(number)) is not None:
+                pieces.append(piece)
+        if not pieces:
+            return group
+        group = group.copy(None)
+        group.append(b"".join(pieces), None)
+        if maker is not None:
+            maker.groups.pop(number, None)  # or the runs of all its versions would stay
+        return self._batches[-1].groups.setdefault(number, group)
+
+    def __setitem__(self, number: int, group: Group) -> None:
+        self.base[number], self._included[number] = group, len(self._batches)
+
+    def __delitem__(self, number: int) -> None:
+        del self.base[number]
+        self._included[number] = len(self._batches)
+
+    def __iter__(self) -> Iterator[int]:
+        return iter(self.base)
+
+    def __len__(self) -> int:
+        return len(self.base)
