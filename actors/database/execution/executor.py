@@ -206,6 +206,7 @@ class Executor:
         record = context.database.record
         prepared = self.binder.engine(record).prepare(statement.query)
         bound = self.binder.bind(context.request, record, prepared)
+        context.prepared, context.bound = prepared, bound
         transaction.rights |= bound.rights
         transaction.bound = transaction.bound or bound
         if bound.writes:
@@ -216,7 +217,6 @@ class Executor:
             context.parameters = self.memory.decode(context, self.parameters)
         else:
             context.parameters = self.parameters(context)
-        context.prepared, context.bound = prepared, bound
         return prepared
 
     @staticmethod
@@ -336,7 +336,7 @@ class Executor:
         If it cannot move, the COMMIT is answered with the reason.
         """
         context.unanswered, context.moves, context.on_view = None, 0, lambda *_: then(context)
-        self.scheduler.long(self._run, context)
+        self.scheduler.long(self.run_here, context)
 
     def _start(self, transaction: OpenTransaction) -> View:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""
