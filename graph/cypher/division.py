@@ -12,7 +12,6 @@ With ``CYPHER runtime=parallel`` a read is divided whether that pays or not.
 from __future__ import annotations
 
 from collections.abc import Callable, Generator, Iterator
-from functools import partial
 from typing import NamedTuple
 
 from rayft.graph.cypher.compiler import compile_plan, walk
@@ -39,7 +38,7 @@ _WARM_SECONDS = 5.0
 _MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
 # Parts that repeat work must promise to end within this share of the time of one piece. They take
 # longer, since threads wait for the interpreter's lock, and the middle part has no hubs.
-_TIME_SHARE = 0.55
+_TIME_SHARE = 0.65
 # After dividing has not paid, so many runs are in one piece, and more after each further time.
 _PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
 
@@ -81,6 +80,29 @@ class _Timer:
             if chunk is None:
                 return
             yield chunk
+
+
+class _Trial:
+    """Judges parts for so many ``workers``, against the ``seconds`` of a run in one piece, or 0."""
+
+    __slots__ = ("_seconds", "_workers", "is_doubtful")
+
+    def __init__(self, seconds: float, workers: int) -> None:
+        self._seconds, self._workers, self.is_doubtful = seconds, workers, not seconds
+
+    def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
+        if not plan.is_linear and count * elapsed_seconds > self._workers * self._seconds:
+            raise NotDivided
+
+    def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None:
+        if outcome is None or count < 2:
+            raise NotDivided
+        seconds, rows = count * outcome.seconds, count * sum(c.length for c in outcome.rows)
+        if self.is_doubtful and seconds < LONG_SECONDS:
+            raise NotDivided
+        if rows * _MERGE_SECONDS > _MERGE_SHARE * max(seconds, self._seconds):
+            raise NotDivided
+        self.watch(plan, count, outcome.seconds / _TIME_SHARE)
 
 
 class Division:
@@ -165,8 +187,10 @@ class Division:
         if not queue.size:
             queue.close()
             return False
-        judge = None if is_asked else partial(self._judge, found, queue.size)
-        run = DividedRun(queue, limits, workers.thread_seconds, judge, not self._runs, 1 + is_asked)
+        trial = None if is_asked else _Trial(self._seconds, queue.size)
+        run = DividedRun(
+            queue, limits, workers.thread_seconds, trial, self._seconds * (not is_asked)
+        )
         execution.context.cache[DividedRun] = run
         timer, used_bytes = _Timer(workers.thread_seconds, budget.seconds), budget.used_bytes
         profile, has_rows = execution.profile, False
@@ -174,7 +198,7 @@ class Division:
             if profile is not None:
                 profile.begin(found.plan)
             for chunk in timer.watch(found.operator.stream(execution)):
-                has_rows, run.judge = True, None
+                has_rows, run.trial = True, None
                 yield chunk
         except (GraphError, NotDivided, OverflowError):
             if has_rows:
@@ -191,18 +215,6 @@ class Division:
         if self._runs:
             self._begin_pause()
         return False
-
-    def _judge(self, found: _Divided, workers: int, part: Outcome | None, count: int) -> None:
-        """Raise ``NotDivided`` unless ``count`` parts like this one would end sooner than one."""
-        if part is None or count < 2:
-            raise NotDivided
-        seconds, rows = count * part.seconds, count * sum(chunk.length for chunk in part.rows)
-        if not self._runs and seconds < LONG_SECONDS:
-            raise NotDivided
-        if rows * _MERGE_SECONDS > _MERGE_SHARE * max(seconds, self._seconds):
-            raise NotDivided
-        if not found.is_linear and seconds > _TIME_SHARE * workers * self._seconds:
-            raise NotDivided
 
     def _learn(self, seconds: float, elapsed: float) -> None:
         """Take note of a run in parts, by the processor time of all its threads."""

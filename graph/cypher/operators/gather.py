@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cached_property
+from typing import Protocol
 
 from msgspec import Struct, msgpack, structs
 
@@ -38,6 +39,8 @@ __all__ = ["DividedRun", "GatherOperator", "NotDivided", "Task"]
 
 # Parts for each worker. Fewer are made where each repeats some work.
 _LINEAR_PARTS, _OTHER_PARTS, _PARTS_MAX = 16, 4, 1_024
+# A part takes a millisecond or two to begin, and so should not be shorter than this.
+_PART_SECONDS_MIN = 0.015
 # No further part is begun while the rows of finished ones take so much.
 _WAITING_BYTES_MAX = 64 << 20
 # So often the statement looks at its limits while it waits.
@@ -59,21 +62,26 @@ class Task(Struct, array_like=True):
     is_profiled: bool
 
 
+class Trial(Protocol):
+    """Says by one part from the middle whether dividing pays. Its methods raise ``NotDivided``."""
+
+    is_doubtful: bool  # no other part is begun before that one has been judged
+
+    def watch(self, plan: Gather, count: int, elapsed_seconds: float) -> None:
+        """The part, which is one of ``count``, has not ended so far."""
+
+    def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None: ...
+
+
 @dataclass(slots=True)
 class DividedRun:
-    """What the gathers of one run share. It stands in the cache of the run's context.
-
-    ``judge`` gets the outcome of a part from the middle, or None, and the number of parts. It may
-    raise ``NotDivided``. Without it, the statement is divided whether that pays or not. If it
-    ``is_doubtful``, no other part is begun before that one has been judged.
-    """
+    """What the gathers of one run share. It stands in the cache of the run's context."""
 
     queue: PartQueue
     limits: QueryLimits
     thread_seconds: Callable[[], float]
-    judge: Callable[[Outcome | None, int], None] | None
-    is_doubtful: bool = False
-    parts_each: int = 1  # multiplies the parts for each worker
+    trial: Trial | None  # None: the statement is divided whether that pays or not
+    seconds: float  # that it has taken in one piece; 0 if that is not known
     workers_seconds: float = 0.0  # of processor time
 
 
@@ -181,13 +189,13 @@ class _Gathering:
     def rows(self) -> Iterator[Chunk]:
         execution, plan, shared = self._execution, self._operator.plan, self.shared
         self._check_keys()
-        each = shared.parts_each * (_LINEAR_PARTS if plan.is_linear else _OTHER_PARTS)
-        ranges = id_ranges(execution, plan.entity, plan.label, min(each * self._size, _PARTS_MAX))
+        count = (_LINEAR_PARTS if plan.is_linear else _OTHER_PARTS) * self._size
+        if shared.seconds:
+            count = min(count, max(int(shared.seconds / _PART_SECONDS_MIN), 2 * self._size))
+        ranges = id_ranges(execution, plan.entity, plan.label, min(count, _PARTS_MAX))
         parts = [_Part(self, ids) for ids in ranges]
-        if shared.judge is not None:
-            middle = parts[len(parts) // 2]
-            self._parts = [middle] if shared.is_doubtful else parts
-            shared.judge(self._await(middle), len(parts))
+        if shared.trial is not None:
+            self._try(shared.trial, parts)
         self._parts = parts
         for ids in ranges:
             outcome = self._await(self._parts[0]) if self._parts else None
@@ -201,6 +209,16 @@ class _Gathering:
             if execution.profile is not None:
                 seconds = max(shared.thread_seconds() - began, 0.0)
                 execution.profile.add_part(self._operator.number, "", seconds)
+
+    def _try(self, trial: Trial, parts: list[_Part]) -> None:
+        middle, plan, now = (
+            parts[len(parts) // 2],
+            self._operator.plan,
+            self._execution.budget.seconds,
+        )
+        self._parts, began = [middle] if trial.is_doubtful else parts, now()
+        outcome = self._await(middle, lambda: trial.watch(plan, len(parts), now() - began))
+        trial.judge(plan, len(parts), outcome)
 
     def _check_keys(self) -> None:
         """Raise ``NotDivided`` unless the unique keys tell all first nodes apart."""
@@ -238,11 +256,12 @@ class _Gathering:
                 part.is_put = True
                 queue.put(part)
 
-    def _await(self, needed: _Part) -> Outcome | None:
+    def _await(self, needed: _Part, watch: Callable[[], None] = lambda: None) -> Outcome | None:
         """Wait for a part. None: it is left to this thread."""
         budget, charged = self._execution.budget, 0
         try:
             while not needed.is_back:
+                watch()
                 self._supply(needed)
                 if not needed.is_put:
                     return None

@@ -92,10 +92,10 @@ def test_profile_shows_the_parts_and_the_rows_of_all_of_them(graph, fate):
     assert rows == graph.run(text)
     assert (shown["NodeByLabelScan"]["Rows"], shown["Filter"]["Rows"]) == (200, 133)
     gather = shown["Gather"]
-    assert gather["Parts"] == sum(each["Parts"] for each in gather["Workers"].values()) == 50
+    assert gather["Parts"] == sum(each["Parts"] for each in gather["Workers"].values()) == 29
     names = {"here": {"thread 0", "thread 1"}, "sent": {"far"}, "lost": {"statement"}}[fate]
     assert set(gather["Workers"]) == names
-    assert gather["Details"].startswith("50 parts by nodes :A (")
+    assert gather["Details"].startswith("29 parts by nodes :A (")
 
 
 @pytest.mark.parametrize(
@@ -212,6 +212,18 @@ def test_a_first_run_with_many_rows_is_judged_by_one_part(graph, monkeypatch):
     monkeypatch.setattr(division, "_MANY_ROWS", 100)
     assert _opened(graph, LINEAR, 0.001, 2) == [1, 0]
     assert _opened(graph, LINEAR + " AS s", 0.5, 1) == [29]
+
+
+def test_a_trial_that_takes_too_long_is_not_waited_for(graph):
+    class Stalled(ShuffledWorkers):
+        def take(self, timeout_seconds):
+            self.done.append("nothing")
+            return []
+
+    text, workers = "MATCH (a:A), (b:A) RETURN max(a.k * b.k)", Stalled(graph.root)
+    _opened(graph, text, 1, 2)
+    assert _result(graph, text, workers, clock=lambda: len(workers.done) / 10).rows() == [(4,)]
+    assert 0 < len(workers.done) < 10
 
 
 def test_parts_that_repeat_all_work_are_given_up(graph):

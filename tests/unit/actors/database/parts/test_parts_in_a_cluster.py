@@ -128,7 +128,7 @@ def test_each_server_runs_a_third_of_the_parts(cluster, role):
 
 def test_other_servers_are_not_asked_without_the_option(cluster, monkeypatch):
     monkeypatch.setattr("rayft.graph.cypher.division.Division._may_pay", lambda *_: True)
-    monkeypatch.setattr("rayft.graph.cypher.division.Division._judge", lambda *_: None)
+    monkeypatch.setattr("rayft.graph.cypher.division._Trial.judge", lambda *_: None)
     assert rows_of(cluster.read(cluster.leader(), READ)) == [[0, TOTAL]] and cluster.steps
     assert not any(server.assembly.parts.helper.parts_count for server in cluster.servers.values())
 
