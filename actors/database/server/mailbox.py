@@ -39,29 +39,31 @@ RunStep = Callable[["Lane", Finish], bool]
 class Lane:
     """The tasks of one part of a server, which run in their order, in one thread at a time."""
 
-    __slots__ = ("_mailbox", "_seconds_max", "_tasks", "due", "is_taken", "name")
+    __slots__ = ("_mailbox", "_seconds_max", "_tasks", "due", "is_long", "is_taken", "name")
 
     def __init__(self, name: str, mailbox: Mailbox, seconds_max: float = STEP_SECONDS_MAX) -> None:
         self.name = name
         self._seconds_max = seconds_max
         self.due = inf  # when the next step is wanted
+        self.is_long = False  # a waiting task is known to be, so its step does not hold the loop
         self.is_taken = False  # for a step that has not ended
         self._mailbox = mailbox
         self._tasks: deque[Task] = deque()
 
-    def submit(self, task: Task, due: float = _NOW) -> None:
+    def submit(self, task: Task, due: float = _NOW, *, is_long: bool = False) -> None:
         """Queue a task. Any thread may call this."""
         mailbox = self._mailbox
         with mailbox.lock:
             self._tasks.append(task)
             self.due = min(self.due, due)
+            self.is_long |= is_long
             wakes = due < mailbox.sleeps_until and not self.is_taken
         if wakes:
             mailbox.wake()
 
-    def submit_later(self, task: Task) -> None:
+    def submit_later(self, task: Task, *, is_long: bool = False) -> None:
         """Queue a task that may wait ``PUT_OFF_SECONDS``, or until an urgent one follows it."""
-        self.submit(task, self._mailbox.clock() + PUT_OFF_SECONDS)
+        self.submit(task, self._mailbox.clock() + PUT_OFF_SECONDS, is_long=is_long)
 
     def take(self) -> bool:
         """Reserve the lane for one call of ``run``, unless a step is under way."""
@@ -78,7 +80,7 @@ class Lane:
             tasks.popleft()()
             count -= 1
         with mailbox.lock:
-            self.due = _NOW if tasks else inf
+            self.due, self.is_long = (_NOW, self.is_long) if tasks else (inf, False)
         wait = finish()
         with mailbox.lock:
             self.is_taken = False

@@ -1,9 +1,9 @@
 """The thread of the server loop: it waits for sockets, the mailbox and the timer, and takes turns.
 
-The log's steps wait for the disk, so they have a thread of their own. All others run in the loop.
-Nobody knows beforehand which of them is long: a trigger may block, and an entry may have a million
-rows. So a step that outlasts ``PATIENCE_SECONDS`` keeps its thread, and a spare thread goes on with
-the loop, as in Go's scheduler after a blocked system call. The step's lane waits for its end.
+The log's steps wait for the disk, so they have a thread of their own, and a spare thread runs a
+step that is known to be long. All others run in the loop. One of those may turn out long, too, as
+when a trigger blocks. So a step that outlasts ``PATIENCE_SECONDS`` keeps its thread, and a spare
+thread goes on with the loop, as in Go's scheduler after a blocked system call.
 """
 
 from __future__ import annotations
@@ -116,8 +116,9 @@ class ServerLoop:
                 return
 
     def _run_step(self, lane: Lane, finish: Finish) -> bool:
-        if lane is self._mailbox.log:
-            self._syncs.put(partial(lane.run, finish))
+        is_log = lane is self._mailbox.log
+        if is_log or lane.is_long:
+            (self._syncs if is_log else self._jobs).put(partial(lane.run, finish))
             return True
         with self._lock:
             self._step, self._began_at = lane, time.monotonic()

@@ -63,6 +63,8 @@ __all__ = ["LogThread", "MachineThread", "start_thread"]
 RUN_BYTES_MAX = 64 * 1024
 # The same on a server that answers reads, which wait for the run.
 READ_RUN_BYTES_MAX = 8 * 1024
+# A larger run would hold up a follower's acknowledgements for some milliseconds.
+LONG_RUN_BYTES = 4 * 1024
 # With more, the server would count as busy in an election.
 RUN_ENTRIES_MAX = UNAPPLIED_MAX // 2
 # The delay after the last append before the commit index is written by itself.
@@ -289,7 +291,8 @@ class MachineThread:
         run += entries
         bytes_max = READ_RUN_BYTES_MAX if self.machine.reading.is_in_use else RUN_BYTES_MAX
         has_room = self._run_bytes < bytes_max and len(run) < RUN_ENTRIES_MAX
-        self.lane.submit_later(partial(self._apply, run))
+        is_long = self._run_bytes > LONG_RUN_BYTES and not self.machine.replica.leading_term
+        self.lane.submit_later(partial(self._apply, run), is_long=is_long)
         # Asked last, so that a read which begins to wait meanwhile finds the task in the lane.
         if not (has_room and self.machine.may_put_off(entries)):
             self._run = deque()
@@ -599,4 +602,4 @@ class MachineThread:
             log.info("snapshot installed", index=meta.index)
             self._post(SnapshotRestored(meta.index, meta.term, membership))
 
-        self.lane.submit(task)
+        self.lane.submit(task, is_long=True)

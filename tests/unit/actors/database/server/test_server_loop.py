@@ -69,6 +69,18 @@ def test_short_steps_run_in_the_loops_thread_and_those_of_the_log_in_another(ben
     assert threads["requests"] == threads["machine"] == threads["statements"] != threads["log"]
 
 
+def test_a_task_that_is_known_to_be_long_never_holds_the_loop(bench, monkeypatch):
+    monkeypatch.setattr(server_loop, "PATIENCE_SECONDS", 60.0)
+    lane, go_on = bench.mailbox.machine, threading.Event()
+    lane.submit(lambda: (bench.said.put("begun"), go_on.wait(2 * SECONDS_MAX)), is_long=True)
+    assert bench.next() == ["begun"]
+    bench.mailbox.post("heartbeat")
+    assert bench.next() == ["heartbeat"]
+    lane.submit(bench.say("behind"))
+    go_on.set()
+    assert bench.next() == ["behind"]
+
+
 def test_steps_that_block_hold_up_nothing_but_their_own_lanes(bench):
     mailbox, go_on = bench.mailbox, threading.Event()
     for lane in mailbox.lanes:

@@ -398,6 +398,8 @@ def test_a_run_of_entries_ends_when_it_is_applied_or_full_or_the_role_changes() 
     commit(4)
     commit(5, size=threads.RUN_BYTES_MAX)
     commit(6)
+    assert lane.is_long
     assert runs() == [[1, 2], [3], "role", [4, 5], [6]]
+    assert not lane.is_long
     commit(*range(7, 7 + UNAPPLIED_MAX))
     assert lane.due == -inf and max(map(len, runs())) < UNAPPLIED_MAX
