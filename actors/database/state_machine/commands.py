@@ -172,6 +172,6 @@ class CommandQueue:
         creates = any(replica.databases.get(record.number) is None for record in decided.stored)
         if self._writer.room.disk_refusal and creates and not decided.dropped:
             raise no_room(self._writer.room.disk_refusal)
-        payload = log_commands.encode_databases(DatabasesChanged(decided, transaction_id(context)))
+        payload = log_commands.encode(DatabasesChanged(decided, transaction_id(context)))
         self._writer.turn()  # or a stream of such changes would hold up writes for good
         self._writer.propose_directory(payload, [done(context)])

@@ -30,7 +30,7 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
     """The log's command for a Register or SetLanguage request. Raises ``GraphError``."""
     request, identity = context.request, transaction_id(context)
     if isinstance(request, requests.SetLanguage):
-        return log_commands.encode_language(LanguageChanged(request.version, identity))
+        return log_commands.encode(LanguageChanged(request.version, identity))
     request = context.request_as(requests.Register)
     if not settings.user_functions:
         raise GraphError(f"{FORBIDDEN} Nothing was done.", code=codes.FORBIDDEN)
@@ -39,7 +39,7 @@ def engine_change(context: RequestContext, replica: Replica, settings: QuerySett
     except ValueError as error:
         raise GraphError(str(error)) from error
     change = FunctionChanged(request.name, request.registration, identity)
-    return log_commands.encode_function(change)
+    return log_commands.encode(change)
 
 
 def _check(name: str, registration: bytes, replica: Replica) -> None:

@@ -19,7 +19,7 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.writer import Writer
 from rayft.actors.database.state_machine.committed_entries import EntriesAsked, EntriesFound
 from rayft.actors.database.state_machine.host import Host
-from rayft.actors.database.state_machine.log_commands import LogArchived
+from rayft.actors.database.state_machine.log_commands import DigestAsked, LogArchived, UsersChanged
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.log_file import encode_entries
 from rayft.actors.raft.messages import Entry, EntryKind
@@ -51,9 +51,7 @@ class LogArchiving:
         self._runtime = executor.runtime
         self._writer = writer
         self._host = host
-        self._pending: LogArchived | None = (
-            None  # since the last note; the least, if several archive
-        )
+        self._pending: LogArchived | None = None  # since the last note; the least of several
         self._proposed_at = -NOTE_SECONDS
         self.lost = 0  # what followed this index was dropped before it was archived
 
@@ -99,7 +97,7 @@ class LogArchiving:
         now = self._runtime.clock()
         if now - self._proposed_at >= NOTE_SECONDS and self._writer.has_room():
             self._proposed_at = now
-            self._writer.propose(log_commands.encode_archived(self._pending))
+            self._writer.propose(log_commands.encode(self._pending))
             self._pending = None
 
     @property
@@ -132,11 +130,11 @@ def _without_users(found: EntriesFound) -> Iterator[Entry]:
     for entry in found.entries or ():
         first = first or entry  # the later entries of a long command may begin with any bytes
         is_command = entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND)
-        if not is_command or not log_commands.is_about_users(first.data):
+        if not is_command or log_commands.class_of(first.data) is not UsersChanged:
             yield entry
         elif entry is first:
             _, time_ms = log_commands.join([entry.data])
-            ((_, nothing),) = log_commands.split(log_commands.DIGEST_ASKED, time_ms)
+            ((_, nothing),) = log_commands.split(log_commands.encode(DigestAsked()), time_ms)
             yield entry._replace(data=nothing)
         else:
             yield entry._replace(data=b"")

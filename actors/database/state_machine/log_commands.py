@@ -1,45 +1,22 @@
-"""What a log entry says: transactions with their ids, the name of the cluster, or a comparison.
+"""What a log entry says: a batch of transactions, or a command of another kind.
 
-A COMMAND entry's payload is, in a versioned binary form of our own::
+A COMMAND entry's payload is ``version u8 | kind u8 | ...``. The table ``_LAYOUTS`` has the fields
+of most kinds, by which they are both encoded and decoded. These kinds have a form of their own::
 
-    version u8 | kind u8 | ...
     kind 1, transactions: count u32, per transaction (gateway u64, id u64, acknowledged u64);
                           then one or more write sets, each length u32 | bytes
-    kind 2, cluster:      32 hexadecimal digits, then u16: the log's format, unless it is the first
-    kind 3, digest asked: nothing more; all servers take the digest of the graph as of this entry
-    kind 4, digest agreed: index u64, digest 16 bytes: what a majority found as of that index
     kind 5, transactions of which some have names: count u32, per name (done u8, length u8, bytes);
                           then as kind 1
-    kind 6, part of a backup: restore 16 bytes, offset u64, bytes     (``restoring/restorer.py``)
-    kind 7, backup ended:     restore 16 bytes, size u64, one transaction's id as in kind 1; what
-                              was gathered is the graph from here on
-    kind 8, backup dropped:   restore 16 bytes
-    kind 9, function changed: one transaction's id as in kind 1, length u8 of a name, the name,
-                              what is registered under it (``user_code.py``) or nothing
-    kind 10, format raised:   u16; entries of that format may follow (``formats.py``)
-    kind 11, users changed:   one transaction's id as in kind 1, a JSON object (``users.py``)
     kind 12, timed:           u64, then the payload of another kind: the leader's time of day when
                               it proposed that, in milliseconds since 1970
-    kind 13, log archived:    index u64 up to which an archive has the log, and the time of the last
-                              entry there, u64 as in kind 12 (``log_archiving.py``)
-    kind 14, language changed: one transaction's id as in kind 1, u8: the default version of Cypher
     kind 15, transactions in any databases: count u32, per write set the number u32 of its
                               database; then the payload of kind 1 or 5
-    kind 16, databases changed: one transaction's id as in kind 1, JSON (``databases/directory.py``)
-    kind 17, digest asked of any databases: their numbers, each u32
-    kind 18, backup ended in any database: as kind 7, then the database's number u32
-    kind 19, branch merged:   length u32 | the payload of kind 16 that renews the branch; then write
-                              sets for its parent as in kind 1, which are applied first
-    kind 20, past changed:    one transaction's id as in kind 1, JSON (``PastChange``)
-    kind 21, staged part:     offset u64, bytes of a write set (``staging.py``). Without bytes it
-                              only discards the parts before it
     kind 22, staged transactions: size u64; then the payload of kind 1, 5 or 15, whose first write
                               set is empty and stands for the staged bytes, which have that size
-    kind 23, backup ended with branches: length u32 | the payload of kind 7 or 18; then JSON
+    kind 23, backup ended with branches: length u32 | the payload of a ``RestoreEnded``; then JSON
                               (``RestoredBranches``)
-    kind 24, standby reported: one transaction's id as in kind 1, JSON (``standby_reports.py``)
 
-The other kinds that concern a graph are about the database with the number 0.
+A kind without the number of a database is about the database with the number 0.
 
 A name is what a client calls its transaction (``outcomes.py``); ``done`` 0 says that it has not
 been committed and never will be.
@@ -52,11 +29,13 @@ put the time on a payload and take it off again, without copying the whole of it
 
 from __future__ import annotations
 
+import re
 import struct
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import MISSING, dataclass, fields, replace
+from functools import partial
 from itertools import starmap
-from typing import NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from msgspec import MsgspecError, Struct, json
 
@@ -70,7 +49,6 @@ from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.cdc.change_log import MODES
 
 __all__ = [
-    "DIGEST_ASKED",
     "FIRST_FORMATS",
     "FRAGMENT_BYTES",
     "NOBODY",
@@ -96,27 +74,12 @@ __all__ = [
     "TransactionId",
     "Transactions",
     "UsersChanged",
+    "class_of",
     "decode",
     "decode_about_cluster",
-    "encode_archived",
-    "encode_cluster",
-    "encode_databases",
-    "encode_digest",
-    "encode_digest_asked",
-    "encode_format",
-    "encode_function",
-    "encode_language",
-    "encode_merge",
-    "encode_part",
-    "encode_past",
-    "encode_restore",
-    "encode_standby",
+    "encode",
     "encode_transactions",
-    "encode_users",
-    "is_about_users",
     "is_reset",
-    "is_restore_end",
-    "is_staged_part",
     "is_staged_transactions",
     "is_transactions",
     "join",
@@ -125,24 +88,16 @@ __all__ = [
     "time_of",
 ]
 
-_Change = TypeVar("_Change")
-
 VERSION = 1
 FRAGMENT_BYTES = 256 * 1024
-CLUSTER_ID_DIGITS = 32
 
 _KIND_TRANSACTIONS = 1
-_KIND_CLUSTER = 2
-_KIND_DIGEST_ASKED = 3
-_KIND_DIGEST_AGREED = 4
 _KIND_NAMED = 5
-_KIND_RESTORE_PART = 6
-_KIND_RESTORE_ENDED = 7
-_KIND_RESTORE_DROPPED = 8
-_KIND_FUNCTION = 9
-_KIND_FORMAT = 10
-_KIND_USERS = 11
 _KIND_TIMED = 12
+_KIND_IN_DATABASES = 15
+_KIND_STAGED = 22
+_KIND_RESTORED_BRANCHES = 23
+_TIMED = 12
 _KIND_ARCHIVED = 13
 _KIND_LANGUAGE = 14
 _KIND_IN_DATABASES = 15
@@ -157,29 +112,18 @@ _KIND_STAGED = 22
 _KIND_RESTORED_BRANCHES = 23
 _KIND_STANDBY = 24
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
-_ABOUT_USERS = bytes((VERSION, _KIND_USERS))
-_STAGED_PART = bytes((VERSION, _KIND_STAGED_PART))
 _STAGED = bytes((VERSION, _KIND_STAGED))
 _WHOLE_TRANSACTIONS = tuple(
     bytes((VERSION, kind)) for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES)
 )
 _TRANSACTIONS = (*_WHOLE_TRANSACTIONS, _STAGED)
 # The format that a kind of entry came with. All servers read the kinds that are not here.
-FIRST_FORMATS = {
-    _KIND_RESTORED_ANEW: formats.REPAIR,
-    _KIND_RESTORED_BRANCHES: formats.BACKUP_MANIFESTS,
-    _KIND_STANDBY: formats.STANDBY_REPORTS,
-}
+FIRST_FORMATS = {23: formats.BACKUP_MANIFESTS, 24: formats.STANDBY_REPORTS, 30: formats.REPAIR}
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
 _ID = struct.Struct("<QQQ")
 _NAME = struct.Struct("<BB")
-_DIGEST = struct.Struct("<Q16s")
-_RESTORE = struct.Struct("<16sQ")
-_RESTORE_NAME_BYTES = 16
-_FORMAT = struct.Struct("<H")
 _TIME = struct.Struct("<BBQ")
-_PAIR = struct.Struct("<QQ")
 _SIZED = struct.Struct("<BBQ")
 
 
@@ -219,7 +163,10 @@ class Transactions:
 
 @dataclass(frozen=True, slots=True)
 class StagedPart:
-    """The log command with a part of a large write set, whose transaction comes later."""
+    """The log command with a part of a large write set, whose transaction comes later.
+
+    Without bytes, it only discards the parts before it (``commit/staging.py``).
+    """
 
     offset: int
     data: memoryview
@@ -235,11 +182,15 @@ class ClusterNamed:
 
 @dataclass(frozen=True, slots=True)
 class DigestAsked:
+    """The log command that has all servers take the digest of some databases as of its entry."""
+
     databases: tuple[int, ...] = (0,)  # by number
 
 
 @dataclass(frozen=True, slots=True)
 class DigestAgreed:
+    """The log command with the digest that a majority of the servers found at ``index``."""
+
     index: int
     digest: bytes
 
@@ -344,14 +295,6 @@ class PastChange(Struct, frozen=True, omit_defaults=True):
     reset: tuple[int, int] | None = None  # with the log index of the state that it gets
     with_backlogs: bool = False  # the reset brings back the runs of triggers that waited then
 
-    @staticmethod
-    def decode(data: bytes) -> PastChange:
-        """Decode a change. Raises ``ValueError`` if it is damaged."""
-        try:
-            return json.decode(data, type=PastChange)
-        except MsgspecError as error:
-            raise ValueError(f"a change of the past is damaged: {error}") from error
-
 
 @dataclass(frozen=True, slots=True)
 class PastChanged:
@@ -376,7 +319,6 @@ class LogArchived:
     time_ms: int  # when that entry was proposed, since 1970
 
 
-RestoreCommand = RestorePart | RestoreEnded | RestoreDropped
 Command = (
     Transactions
     | StagedPart
@@ -392,8 +334,110 @@ Command = (
     | FormatRaised
     | LogArchived
     | StandbyReported
-    | RestoreCommand
+    | RestorePart
+    | RestoreEnded
+    | RestoreDropped
 )
+
+
+class _Field(NamedTuple):
+    """How one value stands in a payload. ``decode`` raises ``ValueError`` for damaged bytes."""
+
+    size: int | struct.Struct | None  # in bytes; or the length before it; or None for all the rest
+    encode: Callable[[Any], bytes | memoryview]
+    decode: Callable[[memoryview], Any]
+    is_valid: Callable[[Any], object] = lambda _: True
+
+
+def _number(size: int, is_valid: Callable[[int], object] = lambda _: True) -> _Field:
+    decode = partial(int.from_bytes, byteorder="little")
+    return _Field(size, lambda number: number.to_bytes(size, "little"), decode, is_valid)
+
+
+def _change(kind: type[UserChange | DirectoryChange]) -> _Field:
+    return _Field(None, kind.encode, lambda data: kind.decode(bytes(data)))
+
+
+def _json(kind: type) -> _Field:
+    return _Field(None, json.encode, json.Decoder(kind).decode)
+
+
+def _renews_a_branch(command: Command) -> bool:
+    stored = command.change.stored if isinstance(command, DatabasesChanged) else ()
+    return [record.is_branch for record in stored] == [True]
+
+
+_U16, _U32, _U64 = _number(2), _number(4), _number(8)
+_WHO = _Field(_ID.size, lambda who: _ID.pack(*who), lambda data: TransactionId(*_ID.unpack(data)))
+_RESTORE = _Field(16, bytes.fromhex, memoryview.hex)
+_REST, _BYTES = _Field(None, memoryview, memoryview), _Field(None, bytes, bytes)
+_FIRST_FORMAT = _Field(
+    None,
+    lambda format: _U16.encode(format) if format > formats.OLDEST else b"",
+    lambda data: struct.unpack("<H", data)[0] if data else formats.OLDEST,
+)
+_TEXT = _Field(struct.Struct("B"), str.encode, partial(str, encoding="utf-8"), bool)
+_CLUSTER_ID = _TEXT._replace(size=32, is_valid=re.compile("[0-9a-f]{32}").fullmatch)
+_MODE = _Field(1, lambda mode: bytes([MODES.index(mode)]), lambda data: MODES[data[0]])
+_NUMBERS = _Field(
+    None,
+    lambda numbers: b"".join(map(_COUNT.pack, numbers)),
+    lambda data: tuple(number for (number,) in _COUNT.iter_unpack(data)),
+)
+_RENEWAL = _Field(_COUNT, lambda c: encode(c), lambda data: decode(bytes(data)), _renews_a_branch)
+_WRITE_SETS = _Field(
+    None,
+    lambda parts: b"".join([_COUNT.pack(len(part)) + part for part in parts]),
+    lambda data: _parts_from(bytes(data), 0),
+)
+_ENDED = {"restore": _RESTORE, "size": _U64, "transaction": _WHO}
+
+# By kind: the class of its command, and its fields in their order. A command gets the first kind of
+# its class that leaves out only fields with their default values.
+_LAYOUTS: dict[int, tuple[Any, dict[str, _Field]]] = {
+    2: (ClusterNamed, {"cluster_id": _CLUSTER_ID, "format": _FIRST_FORMAT}),
+    3: (DigestAsked, {}),
+    4: (DigestAgreed, {"index": _U64, "digest": _Field(16, bytes, bytes)}),
+    6: (RestorePart, {"restore": _RESTORE, "offset": _U64, "data": _REST._replace(is_valid=len)}),
+    7: (RestoreEnded, _ENDED),
+    8: (RestoreDropped, {"restore": _RESTORE}),
+    9: (FunctionChanged, {"transaction": _WHO, "name": _TEXT, "registration": _BYTES}),
+    10: (FormatRaised, {"format": _U16}),
+    11: (UsersChanged, {"transaction": _WHO, "change": _change(UserChange)}),
+    13: (LogArchived, {"index": _U64, "time_ms": _U64}),
+    14: (LanguageChanged, {"transaction": _WHO, "version": _number(1, {5, 25}.__contains__)}),
+    16: (DatabasesChanged, {"transaction": _WHO, "change": _change(DirectoryChange)}),
+    17: (DigestAsked, {"databases": _NUMBERS}),
+    18: (RestoreEnded, {**_ENDED, "database": _U32}),
+    19: (BranchMerged, {"renewal": _RENEWAL, "write_sets": _WRITE_SETS}),
+    20: (PastChanged, {"transaction": _WHO, "change": _json(PastChange)}),
+    21: (StagedPart, {"offset": _U64, "data": _REST}),
+    24: (StandbyReported, {"transaction": _WHO, "report": _json(StandbyReport)}),
+    30: (RestoreEnded, {**_ENDED, "database": _U32, "capture": _MODE}),
+}
+
+
+def encode(command: Command) -> bytes:
+    """Encode a command other than transactions."""
+    if isinstance(command, RestoreEnded) and command.branches is not None:
+        ended = encode(replace(command, branches=None))
+        head = _HEAD.pack(VERSION, _KIND_RESTORED_BRANCHES) + _COUNT.pack(len(ended))
+        return head + ended + json.encode(command.branches)
+    needed = {
+        field.name
+        for field in fields(command)
+        if field.default is MISSING or getattr(command, field.name) != field.default
+    }
+    kind, layout = next(
+        (kind, layout)
+        for kind, (of, layout) in _LAYOUTS.items()
+        if of is type(command) and needed <= layout.keys()
+    )
+    parts: list[bytes | memoryview] = [_HEAD.pack(VERSION, kind)]
+    for name, field in layout.items():
+        data = field.encode(getattr(command, name))
+        parts += [field.size.pack(len(data)), data] if type(field.size) is struct.Struct else [data]
+    return b"".join(parts)
 
 
 def encode_transactions(
@@ -427,111 +471,6 @@ def encode_transactions(
     return b"".join(parts)
 
 
-def encode_part(part: StagedPart) -> bytes:
-    """Encode the command that stages a part of a write set."""
-    return _SIZED.pack(VERSION, _KIND_STAGED_PART, part.offset) + part.data
-
-
-def encode_cluster(cluster_id: str, format: int = formats.OLDEST) -> bytes:
-    begins = _FORMAT.pack(format) if format > formats.OLDEST else b""
-    return _HEAD.pack(VERSION, _KIND_CLUSTER) + cluster_id.encode("ascii") + begins
-
-
-DIGEST_ASKED = _HEAD.pack(VERSION, _KIND_DIGEST_ASKED)
-
-
-def encode_digest_asked(databases: Sequence[int]) -> bytes:
-    """Encode the command that has all servers take the digest of these databases."""
-    if tuple(databases) == (0,):
-        return DIGEST_ASKED
-    return b"".join((_HEAD.pack(VERSION, _KIND_DIGESTS_ASKED), *map(_COUNT.pack, databases)))
-
-
-def encode_databases(changed: DatabasesChanged) -> bytes:
-    """Encode the command that creates, alters or drops databases."""
-    identity = _ID.pack(*changed.transaction)
-    return _HEAD.pack(VERSION, _KIND_DATABASES) + identity + changed.change.encode()
-
-
-def encode_merge(merged: BranchMerged) -> bytes:
-    """Encode the command that merges a branch into its parent."""
-    parts = [_HEAD.pack(VERSION, _KIND_MERGED)]
-    for part in (encode_databases(merged.renewal), *merged.write_sets):
-        parts += _COUNT.pack(len(part)), part
-    return b"".join(parts)
-
-
-def encode_past(changed: PastChanged) -> bytes:
-    """Encode the command that changes pasts, or resets a database."""
-    identity = _ID.pack(*changed.transaction)
-    return _HEAD.pack(VERSION, _KIND_PAST) + identity + json.encode(changed.change)
-
-
-def encode_format(format: int) -> bytes:
-    return _HEAD.pack(VERSION, _KIND_FORMAT) + _FORMAT.pack(format)
-
-
-def encode_archived(archived: LogArchived) -> bytes:
-    """Encode the command that records how far the log is archived."""
-    return _HEAD.pack(VERSION, _KIND_ARCHIVED) + _PAIR.pack(archived.index, archived.time_ms)
-
-
-def encode_digest(index: int, digest: bytes) -> bytes:
-    """Encode the command with the digest that a majority of the servers found at ``index``."""
-    return _HEAD.pack(VERSION, _KIND_DIGEST_AGREED) + _DIGEST.pack(index, digest)
-
-
-def encode_restore(command: RestoreCommand) -> bytes:
-    """Encode the command for one step of a restore."""
-    name = bytes.fromhex(command.restore)
-    assert len(name) == _RESTORE_NAME_BYTES
-    match command:
-        case RestorePart():
-            head = _HEAD.pack(VERSION, _KIND_RESTORE_PART)
-            return b"".join((head, _RESTORE.pack(name, command.offset), command.data))
-        case RestoreEnded(branches=RestoredBranches()):
-            ended = encode_restore(replace(command, branches=None))
-            head = _HEAD.pack(VERSION, _KIND_RESTORED_BRANCHES) + _COUNT.pack(len(ended))
-            return head + ended + json.encode(command.branches)
-        case RestoreEnded():
-            number = _COUNT.pack(command.database) if command.database else b""
-            head = _HEAD.pack(VERSION, _KIND_RESTORED_IN if number else _KIND_RESTORE_ENDED)
-            if command.capture:
-                head = _HEAD.pack(VERSION, _KIND_RESTORED_ANEW)
-                number = _COUNT.pack(command.database) + bytes((MODES.index(command.capture),))
-            identity = _ID.pack(*command.transaction)
-            return head + _RESTORE.pack(name, command.size) + identity + number
-        case RestoreDropped():
-            return _HEAD.pack(VERSION, _KIND_RESTORE_DROPPED) + name
-
-
-def encode_standby(reported: StandbyReported) -> bytes:
-    """Encode the command that records a standby's report."""
-    identity = _ID.pack(*reported.transaction)
-    return _HEAD.pack(VERSION, _KIND_STANDBY) + identity + json.encode(reported.report)
-
-
-def encode_function(changed: FunctionChanged) -> bytes:
-    """Encode the command that registers or removes a user's function."""
-    name, who = changed.name.encode(), changed.transaction
-    identity = _ID.pack(who.gateway, who.id, who.acknowledged)
-    head = _HEAD.pack(VERSION, _KIND_FUNCTION) + identity
-    return head + bytes((len(name),)) + name + changed.registration
-
-
-def encode_users(changed: UsersChanged) -> bytes:
-    """Encode the command that creates, alters or drops users."""
-    who = changed.transaction
-    identity = _ID.pack(who.gateway, who.id, who.acknowledged)
-    return _HEAD.pack(VERSION, _KIND_USERS) + identity + changed.change.encode()
-
-
-def encode_language(changed: LanguageChanged) -> bytes:
-    """Encode the command that sets the default version of Cypher."""
-    identity = _ID.pack(*changed.transaction)
-    return _HEAD.pack(VERSION, _KIND_LANGUAGE) + identity + bytes((changed.version,))
-
-
 def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
     """Decode a command's payload, of a format up to ``newest``.
 
@@ -544,10 +483,9 @@ def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
                 f"a log entry has format {version}, this version reads format {VERSION}: "
                 "upgrade this server"
             )
-        decoder = _DECODERS.get(kind)
-        if decoder is not None and FIRST_FORMATS.get(kind, 1) <= newest:
-            return decoder(payload)
-    except (struct.error, UnicodeDecodeError, MsgspecError) as error:
+        if FIRST_FORMATS.get(kind, 1) <= newest and (kind in _DECODERS or kind in _LAYOUTS):
+            return _DECODERS.get(kind, _decode_fields)(payload)
+    except (struct.error, ValueError, IndexError, MsgspecError) as error:
         raise CorruptionError(f"a log entry is damaged: {error}") from error
     raise CorruptionError(f"a log entry has unknown kind {kind}: upgrade this server")
 
@@ -555,8 +493,7 @@ def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
 def decode_about_cluster(data: bytes, newest: int) -> Command | None:
     """Decode a command that sets the cluster's id or format; None for any other command."""
     payload, _ = join([data])
-    about_cluster = len(payload) >= _HEAD.size and payload[1] in (_KIND_CLUSTER, _KIND_FORMAT)
-    return decode(payload, newest) if about_cluster else None
+    return decode(payload, newest) if class_of(data) in (ClusterNamed, FormatRaised) else None
 
 
 def split(payload: bytes, time_ms: int = 0) -> tuple[tuple[EntryKind, bytes], ...]:
@@ -594,13 +531,13 @@ def _start_of(data: bytes) -> int:
     return _TIME.size if data.startswith(_TIMED) else 0
 
 
-def is_about_users(data: bytes) -> bool:
-    """Whether an entry, or the first of several, holds users and hashes of their passwords."""
-    return data.startswith(_ABOUT_USERS, _start_of(data))
-
-
-def is_staged_part(payload: bytes) -> bool:
-    return payload.startswith(_STAGED_PART)
+def class_of(data: bytes) -> type | None:
+    """The class of the command that begins with an entry; None for transactions."""
+    start = _start_of(data)
+    head = data[start : start + _HEAD.size]
+    if len(head) < _HEAD.size or head[1] not in (*_LAYOUTS, _KIND_RESTORED_BRANCHES):
+        return None
+    return RestoreEnded if head[1] == _KIND_RESTORED_BRANCHES else _LAYOUTS[head[1]][0]
 
 
 def is_staged_transactions(data: bytes) -> bool:
@@ -613,26 +550,15 @@ def leaves_staged(data: bytes, *, before: bool) -> bool:
 
     ``before`` says whether any were before it.
     """
-    start = _start_of(data)
-    if data.startswith(_STAGED_PART, start):
-        return len(data) > start + _SIZED.size
+    if class_of(data) is StagedPart:
+        return len(data) > _start_of(data) + _SIZED.size
     return before and not is_staged_transactions(data)
 
 
 def is_reset(payload: bytes) -> bool:
     """Whether a payload resets a database to a past state."""
-    is_about_past = payload.startswith(bytes((VERSION, _KIND_PAST)))
-    return is_about_past and _decode_change(payload, PastChange.decode)[0].reset is not None
-
-
-def is_restore_end(payload: bytes) -> bool:
-    """Whether a payload replaces a graph by a backup."""
-    return payload[1] in (
-        _KIND_RESTORE_ENDED,
-        _KIND_RESTORED_IN,
-        _KIND_RESTORED_ANEW,
-        _KIND_RESTORED_BRANCHES,
-    )
+    command = decode(payload) if class_of(payload) is PastChanged else None
+    return isinstance(command, PastChanged) and command.change.reset is not None
 
 
 def is_transactions(data: bytes) -> bool:
@@ -640,43 +566,18 @@ def is_transactions(data: bytes) -> bool:
     return data.startswith(_TRANSACTIONS, _start_of(data))
 
 
-def _decode_cluster(payload: bytes) -> ClusterNamed:
-    end = _HEAD.size + CLUSTER_ID_DIGITS
-    cluster_id = payload[_HEAD.size : end].decode("ascii")
-    if len(payload) not in (end, end + _FORMAT.size):
-        raise CorruptionError("a log entry is damaged: it does not end with the cluster's name")
-    if len(cluster_id) != CLUSTER_ID_DIGITS or not set(cluster_id) <= set("0123456789abcdef"):
-        raise CorruptionError("a log entry is damaged: it names no cluster")
-    begins = _FORMAT.unpack_from(payload, end) if len(payload) > end else (formats.OLDEST,)
-    return ClusterNamed(cluster_id, *begins)
-
-
-def _decode_format(payload: bytes) -> FormatRaised:
-    if len(payload) != _HEAD.size + _FORMAT.size:
-        raise CorruptionError("a log entry is damaged: it names no format")
-    return FormatRaised(*_FORMAT.unpack_from(payload, _HEAD.size))
-
-
-def _decode_archived(payload: bytes) -> LogArchived:
-    if len(payload) != _HEAD.size + _PAIR.size:
-        raise CorruptionError("a log entry is damaged: it does not say what is archived")
-    return LogArchived(*_PAIR.unpack_from(payload, _HEAD.size))
-
-
-def _decode_digest_asked(payload: bytes) -> DigestAsked:
-    if payload != DIGEST_ASKED:
-        raise CorruptionError("a log entry is damaged: it goes on after its end")
-    return DigestAsked()
-
-
-def _decode_digest_agreed(payload: bytes) -> DigestAgreed:
-    if len(payload) != _HEAD.size + _DIGEST.size:
-        raise CorruptionError("a log entry is damaged: it holds no digest")
-    return DigestAgreed(*_DIGEST.unpack_from(payload, _HEAD.size))
-
-
-def _decode_digests_asked(payload: bytes) -> DigestAsked:
-    return DigestAsked(tuple(number for (number,) in _COUNT.iter_unpack(payload[_HEAD.size :])))
+def _decode_fields(payload: bytes) -> Any:
+    (of, layout), rest, values = _LAYOUTS[payload[1]], memoryview(payload)[_HEAD.size :], {}
+    for name, field in layout.items():
+        size = len(rest) if field.size is None else field.size
+        if isinstance(size, struct.Struct):
+            (size,), rest = size.unpack_from(rest), rest[size.size :]
+        if len(rest) < size or not field.is_valid(value := field.decode(rest[:size])):
+            raise ValueError(f"the {name} of its {of.__name__} is cut short or invalid")
+        values[name], rest = value, rest[size:]
+    if rest:
+        raise ValueError("it goes on after its end")
+    return of(**values)
 
 
 def _decode_in_databases(payload: bytes) -> Transactions:
@@ -703,44 +604,6 @@ def _decode_staged(payload: bytes) -> Transactions:
     return replace(found, staged_bytes=size)
 
 
-def _decode_staged_part(payload: bytes) -> StagedPart:
-    return StagedPart(_SIZED.unpack_from(payload)[2], memoryview(payload)[_SIZED.size :])
-
-
-def _decode_change(
-    payload: bytes, decode_change: Callable[[bytes], _Change]
-) -> tuple[_Change, TransactionId]:
-    """Decode an entry that has one transaction's id, and then a change."""
-    transaction = TransactionId(*_ID.unpack_from(payload, _HEAD.size))
-    try:
-        return decode_change(payload[_HEAD.size + _ID.size :]), transaction
-    except ValueError as error:
-        raise CorruptionError(f"a log entry is damaged: {error}") from error
-
-
-def _decode_databases(payload: bytes) -> DatabasesChanged:
-    return DatabasesChanged(*_decode_change(payload, DirectoryChange.decode))
-
-
-def _decode_merge(payload: bytes) -> BranchMerged:
-    renewal, *write_sets = _parts_from(payload, _HEAD.size) or (b"",)
-    changed = _decode_databases(renewal)
-    if [record.is_branch for record in changed.change.stored] != [True]:
-        raise CorruptionError("a log entry is damaged: it merges no branch")
-    return BranchMerged(changed, tuple(write_sets))
-
-
-def _decode_restored_in(payload: bytes) -> RestoreEnded:
-    ended = _decode_restore_ended(payload[: -_COUNT.size])
-    return replace(ended, database=_COUNT.unpack(payload[-_COUNT.size :])[0])
-
-
-def _decode_restored_anew(payload: bytes) -> RestoreEnded:
-    if payload[-1] >= len(MODES):
-        raise CorruptionError("a log entry is damaged: it names no mode of a change log")
-    return replace(_decode_restored_in(payload[:-1]), capture=MODES[payload[-1]])
-
-
 def _decode_restored_branches(payload: bytes) -> RestoreEnded:
     start = _HEAD.size + _COUNT.size
     end = start + _COUNT.unpack_from(payload, _HEAD.size)[0]
@@ -749,10 +612,6 @@ def _decode_restored_branches(payload: bytes) -> RestoreEnded:
     if not isinstance(ended, RestoreEnded) or len(branches.tops) != 2 * len(branches.change.stored):
         raise CorruptionError("a log entry is damaged: it does not end a backup with branches")
     return replace(ended, branches=branches)
-
-
-def _decode_standby(payload: bytes) -> StandbyReported:
-    return StandbyReported(*_decode_change(payload, json.Decoder(StandbyReport).decode))
 
 
 def _decode_named(payload: bytes, offset: int = _HEAD.size) -> Transactions:
@@ -798,70 +657,10 @@ def _parts_from(payload: bytes, end: int) -> tuple[bytes, ...]:
     return tuple(write_sets)
 
 
-def _decode_restore_part(payload: bytes) -> RestorePart:
-    name, offset = _RESTORE.unpack_from(payload, _HEAD.size)
-    data = memoryview(payload)[_HEAD.size + _RESTORE.size :]
-    if not data:
-        raise CorruptionError("a log entry is damaged: it holds no part of a backup")
-    return RestorePart(name.hex(), offset, data)
-
-
-def _decode_restore_ended(payload: bytes) -> RestoreEnded:
-    if len(payload) != _HEAD.size + _RESTORE.size + _ID.size:
-        raise CorruptionError("a log entry is damaged: it does not end a backup")
-    name, size = _RESTORE.unpack_from(payload, _HEAD.size)
-    identity = _ID.unpack_from(payload, _HEAD.size + _RESTORE.size)
-    return RestoreEnded(name.hex(), size, TransactionId(*identity))
-
-
-def _decode_restore_dropped(payload: bytes) -> RestoreDropped:
-    if len(payload) != _HEAD.size + _RESTORE_NAME_BYTES:
-        raise CorruptionError("a log entry is damaged: it drops no backup")
-    return RestoreDropped(payload[_HEAD.size :].hex())
-
-
-def _decode_function(payload: bytes) -> FunctionChanged:
-    transaction = TransactionId(*_ID.unpack_from(payload, _HEAD.size))
-    start = _HEAD.size + _ID.size + 1
-    end = start + payload[start - 1] if len(payload) >= start else 0
-    if end <= start or end > len(payload):
-        raise CorruptionError("a log entry is damaged: a function's name is none")
-    return FunctionChanged(payload[start:end].decode(), payload[end:], transaction)
-
-
-def _decode_users(payload: bytes) -> UsersChanged:
-    return UsersChanged(*_decode_change(payload, UserChange.decode))
-
-
-def _decode_language(payload: bytes) -> LanguageChanged:
-    if len(payload) != _HEAD.size + _ID.size + 1 or payload[-1] not in (5, 25):
-        raise CorruptionError("a log entry is damaged: it names no version of Cypher")
-    return LanguageChanged(payload[-1], TransactionId(*_ID.unpack_from(payload, _HEAD.size)))
-
-
 _DECODERS: dict[int, Callable[[bytes], Command]] = {
     _KIND_TRANSACTIONS: _decode_transactions,
-    _KIND_CLUSTER: _decode_cluster,
-    _KIND_DIGEST_ASKED: _decode_digest_asked,
-    _KIND_DIGEST_AGREED: _decode_digest_agreed,
     _KIND_NAMED: _decode_named,
-    _KIND_RESTORE_PART: _decode_restore_part,
-    _KIND_RESTORE_ENDED: _decode_restore_ended,
-    _KIND_RESTORE_DROPPED: _decode_restore_dropped,
-    _KIND_FUNCTION: _decode_function,
-    _KIND_USERS: _decode_users,
-    _KIND_FORMAT: _decode_format,
-    _KIND_ARCHIVED: _decode_archived,
-    _KIND_LANGUAGE: _decode_language,
     _KIND_IN_DATABASES: _decode_in_databases,
-    _KIND_DATABASES: _decode_databases,
-    _KIND_DIGESTS_ASKED: _decode_digests_asked,
-    _KIND_RESTORED_IN: _decode_restored_in,
-    _KIND_RESTORED_ANEW: _decode_restored_anew,
-    _KIND_MERGED: _decode_merge,
-    _KIND_PAST: lambda payload: PastChanged(*_decode_change(payload, PastChange.decode)),
-    _KIND_STAGED_PART: _decode_staged_part,
     _KIND_STAGED: _decode_staged,
     _KIND_RESTORED_BRANCHES: _decode_restored_branches,
-    _KIND_STANDBY: _decode_standby,
 }

@@ -40,7 +40,13 @@ from rayft.actors.database.state_machine.expiry import Expiry
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.kept_views import KeptViews
 from rayft.actors.database.state_machine.log_archiving import LogArchiving
-from rayft.actors.database.state_machine.log_commands import DigestAsked
+from rayft.actors.database.state_machine.log_commands import (
+    ClusterNamed,
+    DigestAgreed,
+    DigestAsked,
+    FormatRaised,
+    encode,
+)
 from rayft.actors.database.state_machine.own_writes import OwnWrites
 from rayft.actors.database.state_machine.reading import Reading
 from rayft.actors.database.state_machine.replica import Replica, Speculation
@@ -254,14 +260,14 @@ class StateMachine:
             # In this server's own format: nobody older has to read this log.
             cluster_id, format = self.host.new_id(), replica.newest_format
             named = replica.name_graph(cluster_id, format)
-            self.writer.propose(log_commands.encode_cluster(cluster_id, format), written=named)
+            self.writer.propose(encode(ClusterNamed(cluster_id, format)), written=named)
 
     def _raise_format(self) -> None:
         """Raise the log's format once all members read a newer one."""
         common, _ = self.host.member_formats()
         if common > self.replica.format and self.writer.has_room():
             named = self.replica.name_graph(self.replica.cluster_id, common)
-            self.writer.propose(log_commands.encode_format(common), written=named)
+            self.writer.propose(encode(FormatRaised(common)), written=named)
 
     def turn(self) -> float:
         """Execute the waiting commands and writes, after each batch of tasks.
@@ -363,10 +369,10 @@ class StateMachine:
             _, alike = self.host.member_formats()  # two versions may take digests in two ways
             may_ask = len(voters) > 1 and alike and not self.room.disk_refusal
             if (verdict := self.watch.verdict(voters)) is not None:
-                self.writer.propose(log_commands.encode_digest(verdict.index, verdict.digest))
+                self.writer.propose(encode(DigestAgreed(verdict.index, verdict.digest)))
             elif may_ask and self.watch.due(self.replica.applied_index):
                 numbers = self.replica.databases.to_compare(limits.DIGEST_DATABASES_MAX)
-                self.writer.propose(log_commands.encode_digest_asked(numbers))
+                self.writer.propose(encode(DigestAsked(tuple(numbers))))
 
     def _look_for_divergence(self) -> None:
         if (divergence := self.watch.divergence()) is not None:

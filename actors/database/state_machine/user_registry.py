@@ -71,7 +71,7 @@ def users_change(
     check_memgraph_privileges(decided, replica.format)
     if is_dry_run:
         return b""
-    return log_commands.encode_users(UsersChanged(decided, transaction_id(context)))
+    return log_commands.encode(UsersChanged(decided, transaction_id(context)))
 
 
 def check_memgraph_privileges(change: UserChange, log_format: int) -> None:

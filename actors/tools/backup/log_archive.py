@@ -26,9 +26,10 @@ from io import BytesIO
 from rayft.actors.database.auth.passwords import blank_hashes
 from rayft.actors.database.state_machine.committed_entries import CommandAssembler, whole_count
 from rayft.actors.database.state_machine.log_commands import (
-    is_about_users,
+    RestoreEnded,
+    UsersChanged,
+    class_of,
     is_reset,
-    is_restore_end,
 )
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.log_file import (
@@ -269,7 +270,7 @@ class LogArchiver:
         self._head, self._sections, self._fresh = head, sections, self._fresh[end:]
         self._latest_ms = max(self._latest_ms, head.latest_ms)
         for command in CommandAssembler().of(ready):
-            if is_reset(command.payload) or is_restore_end(command.payload):
+            if is_reset(command.payload) or class_of(command.payload) is RestoreEnded:
                 self._reset_index = command.index
         if sum(map(len, sections)) >= FILE_BYTES:
             self._next_file(head)
@@ -282,7 +283,7 @@ def _without_passwords(entries: list[Entry]) -> list[Entry]:
         if entry.kind in (EntryKind.FRAGMENT, EntryKind.COMMAND):
             places.append(place)
         if entry.kind in (EntryKind.COMMAND, EntryKind.NOOP):
-            if places and is_about_users(entries[places[0]].data):
+            if places and class_of(entries[places[0]].data) is UsersChanged:
                 data = BytesIO(blank_hashes(b"".join(entries[one].data for one in places)))
                 for one in places:
                     entries[one] = entries[one]._replace(data=data.read(len(entries[one].data)))

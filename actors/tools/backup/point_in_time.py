@@ -239,7 +239,7 @@ def _stage_earlier_parts(replica: Replica, location: Location, plan: Plan) -> No
     """Stage the parts from before the backup, whose transaction may come after it."""
     entries = _entries(location, plan.files[:1], 0)
     for command in CommandAssembler().of(entry for entry in entries if entry.index <= plan.after):
-        if log_commands.is_staged_part(command.payload):
+        if log_commands.class_of(command.payload) is log_commands.StagedPart:
             part = log_commands.decode(command.payload)
             assert isinstance(part, log_commands.StagedPart)
             replica.staged.add(part, 0)

@@ -146,7 +146,7 @@ class Writer:
             elif self._is_to_stage(finished):
                 if self.waiting:
                     self._execute(self._next_batch())
-                self.propose(log_commands.encode_part(self._staging.next_part()))
+                self.propose(log_commands.encode(self._staging.next_part()))
                 continue
             elif self.waiting and not finished.has_yielded and _is_large(finished):
                 finished.has_yielded, finished = True, None
@@ -201,7 +201,7 @@ class Writer:
         if ready is None or ready.attempt is not self._staging.attempt:
             self._staging.end()
             if self._replica.staged.size and self.has_room():
-                self.propose(log_commands.encode_part(StagedPart(0, memoryview(b""))))
+                self.propose(log_commands.encode(StagedPart(0, memoryview(b""))))
 
     def _group_commit_delay(self) -> float:
         """For how many seconds the waiting writes are to wait for further ones; 0 for none.

@@ -134,13 +134,13 @@ class Branching:
             self._merge(context, change, replica.databases.named(name), decided, prepared)
         else:
             changed = DatabasesChanged(decided, transaction_id(context))
-            self._writer.propose_directory(log_commands.encode_databases(changed), [done(context)])
+            self._writer.propose_directory(log_commands.encode(changed), [done(context)])
 
     def drop_expired(self) -> None:
         """Propose to drop the branches whose time is over by this leader's clock."""
         now_ms = int(self._executor.runtime.time_of_day() * 1000)
         if (change := expired(self._replica.databases.directory, now_ms)) is not None:
-            payload = log_commands.encode_databases(DatabasesChanged(change, NOBODY))
+            payload = log_commands.encode(DatabasesChanged(change, NOBODY))
             self._writer.propose_directory(payload, [])
 
     def _answer(self, context: RequestContext, value: Any) -> None:
@@ -325,7 +325,7 @@ class Branching:
         with _hidden_as_forbidden():
             encoded = self._writer.commit_alone(parent, _write_of(context, prepared, restrictions))
         changed = DatabasesChanged(renewal, transaction_id(context))
-        payload = log_commands.encode_merge(BranchMerged(changed, tuple(encoded)))
+        payload = log_commands.encode(BranchMerged(changed, tuple(encoded)))
         self._writer.propose_directory(payload, [done(context)], [parent])
 
 

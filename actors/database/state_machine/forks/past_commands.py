@@ -66,7 +66,7 @@ class PastCommands:
         database = self._replica.databases.named(change.name)
         erased = PastChange(erased=self._states.window(database).record.number)
         changed = PastChanged(erased, transaction_id(context))
-        self._writer.propose(log_commands.encode_past(changed), [done(context)])
+        self._writer.propose(log_commands.encode(changed), [done(context)])
 
     def reset(self, context: RequestContext, change: ResetDatabase, state: object) -> None:
         """Propose to reset a database once its ``state`` is built. Raises ``GraphError``."""
@@ -88,7 +88,7 @@ class PastCommands:
         reset = PastChange(
             reset=(database.record.number, state.last_index), with_backlogs=with_backlogs
         )
-        payload = log_commands.encode_past(PastChanged(reset, transaction_id(context)))
+        payload = log_commands.encode(PastChanged(reset, transaction_id(context)))
         self._writer.propose(payload, [done(context)], written=[database])
 
     def sweep(self, *, may_propose: bool) -> None:
@@ -114,7 +114,7 @@ class PastCommands:
         self._measure(pasts)
         if forgotten:
             changed = PastChanged(PastChange(tuple(forgotten)), NOBODY)
-            self._writer.propose(log_commands.encode_past(changed))
+            self._writer.propose(log_commands.encode(changed))
 
     def _measure(self, pasts: list[Past]) -> None:
         """Have a query thread measure those of the pasts that a checkpoint has changed."""

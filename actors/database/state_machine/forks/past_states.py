@@ -19,7 +19,7 @@ from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.past.states import Recipe, State, Window, not_kept
 from rayft.actors.database.state_machine.forks.side_work import limits_check
 from rayft.actors.database.state_machine.host import Host
-from rayft.actors.database.state_machine.log_commands import is_restore_end
+from rayft.actors.database.state_machine.log_commands import RestoreEnded, class_of
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
@@ -66,7 +66,7 @@ class PastStates:
         """Raise ``GraphError`` unless all servers will have a state at the next proposed entry."""
         self.window(database).check_state(state, position)
         pending = self._replica.pending
-        if any(database in one.views and is_restore_end(one.payload) for one in pending):
+        if any(database in one.views and class_of(one.payload) is RestoreEnded for one in pending):
             raise GraphError(
                 f"The database '{database.name}' is being restored. Nothing was done.",
                 code=codes.DATABASE_UNAVAILABLE,

@@ -75,7 +75,7 @@ class StateSteps:
             self._executor.reply(context, reply())
             return
         check_memgraph_privileges(change, replica.format)
-        payload = log_commands.encode_users(UsersChanged(change, transaction_id(context)))
+        payload = log_commands.encode(UsersChanged(change, transaction_id(context)))
         self._writer.propose(payload, [(context, reply)])
 
     def denials(self, context: RequestContext) -> None:
@@ -107,7 +107,7 @@ class StateSteps:
             if not database.head.changes.following:  # the command has not noticed the take-over
                 raise refused("This cluster has taken over, and follows no other one")
         report = structs.replace(report, time_ms=int(executor.runtime.time_of_day() * 1000))
-        payload = log_commands.encode_standby(StandbyReported(report, transaction_id(context)))
+        payload = log_commands.encode(StandbyReported(report, transaction_id(context)))
         self._writer.propose(payload, [done(context)])
 
 

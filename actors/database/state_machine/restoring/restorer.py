@@ -321,12 +321,12 @@ class Restorer:
         )
         if is_lost:  # there is no head to replace, so this server applies it as the others do
             ended = dataclasses.replace(ended, capture=database.record.capture)
-            self._writer.propose_directory(log_commands.encode_restore(ended), [done(context)])
+            self._writer.propose_directory(log_commands.encode(ended), [done(context)])
             return
         self._replica.exchange(database, found)
         self._writer.long_writes.restart(database)
         propose = self._writer.propose if change is None else self._writer.propose_directory
-        propose(log_commands.encode_restore(ended), [done(context)], written=[database])
+        propose(log_commands.encode(ended), [done(context)], written=[database])
         log.info("restore proposed", name=upload.name, size=upload.proposed)
 
     def _branches(
@@ -356,9 +356,7 @@ class Restorer:
         """Propose the next bytes of an upload. A request is answered when its last ones commit."""
         command = RestorePart(upload.name, upload.proposed, memoryview(data))
         upload.proposed += len(data)
-        self._writer.propose(
-            log_commands.encode_restore(command), [done(context)] if is_last else []
-        )
+        self._writer.propose(log_commands.encode(command), [done(context)] if is_last else [])
 
     def _answer(self, context: RequestContext, **row: str | int) -> None:
         body = _PACKER.pack([list(row), [list(row.values())]])
@@ -368,7 +366,7 @@ class Restorer:
         formats.require(format, self._replica.format, what)
 
     def _drop(self, name: str) -> None:
-        self._writer.propose(log_commands.encode_restore(RestoreDropped(name)))
+        self._writer.propose(log_commands.encode(RestoreDropped(name)))
 
 
 def _check_order(upload: _Upload, part: PartOfRestore) -> None:

@@ -31,7 +31,7 @@ from rayft.actors.database.state_machine.log_commands import (
     TransactionId,
     UsersChanged,
     decode,
-    encode_users,
+    encode,
 )
 from rayft.graph.errors import CorruptionError, GraphError
 
@@ -125,7 +125,7 @@ def test_a_login_is_worth_something_until_the_password_changes() -> None:
     [b"", b"{}", b'{"users": [{}], "dropped": []}', b'{"users": [1], "dropped": []}', b"\xff"],
 )
 def test_a_damaged_entry_is_said_to_be_damaged(damage: bytes) -> None:
-    payload = encode_users(UsersChanged(UserChange((BOB,)), TransactionId(1, 2, 3)))
+    payload = encode(UsersChanged(UserChange((BOB,)), TransactionId(1, 2, 3)))
     assert decode(payload) == UsersChanged(UserChange((BOB,)), TransactionId(1, 2, 3))
     end = payload.index(b"{")
     with pytest.raises(CorruptionError):

@@ -30,7 +30,7 @@ from rayft.actors.database.state_machine.log_commands import (
     FunctionChanged,
     TransactionId,
     decode,
-    encode_function,
+    encode,
 )
 from rayft.bolt import status as codes
 from rayft.bolt.records import decode_records
@@ -253,7 +253,7 @@ def test_log_entry() -> None:
         FunctionChanged("my.f", b"code", TransactionId(1, 2, 3)),
         FunctionChanged("f", b"", TransactionId(1, 2, 3)),
     ):
-        encoded = encode_function(changed)
+        encoded = encode(changed)
         assert decode(encoded) == changed
         for size in range(2, encoded.index(changed.name.encode()) + len(changed.name)):
             with pytest.raises(CorruptionError):

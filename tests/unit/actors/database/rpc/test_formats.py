@@ -111,12 +111,12 @@ def entry(index: int, data: bytes) -> Entry:
 
 def test_snapshots_say_no_more_than_the_log() -> None:
     replica = Replica()
-    replica.apply(entry(1, log_commands.encode_cluster(CLUSTER)))
+    replica.apply(entry(1, log_commands.encode(log_commands.ClusterNamed(CLUSTER))))
     captured = replica.capture()
     assert captured is not None
     fields = captured[0].fields()
     assert fields["format"] == 3 and "log_format" not in fields  # the version before reads it
-    replica.apply(entry(2, log_commands.encode_format(2)))
+    replica.apply(entry(2, log_commands.encode(log_commands.FormatRaised(2))))
     captured = replica.capture()
     assert captured is not None
     meta, root = captured
@@ -125,14 +125,16 @@ def test_snapshots_say_no_more_than_the_log() -> None:
     later = Replica()
     later.restore(SnapshotMeta(**meta.fields()), root)
     assert later.format == 2
-    later.apply(entry(3, log_commands.encode_format(3)))
+    later.apply(entry(3, log_commands.encode(log_commands.FormatRaised(3))))
     captured = later.capture()
     assert captured is not None and captured[0].fields()["format"] == 5
 
 
 def test_a_server_that_cannot_read_the_log_says_so() -> None:
     with pytest.raises(Outdated, match="install the version"):
-        Replica().apply(entry(1, log_commands.encode_format(formats.NEWEST + 1)))
+        Replica().apply(
+            entry(1, log_commands.encode(log_commands.FormatRaised(formats.NEWEST + 1)))
+        )
 
 
 def test_what_needs_a_newer_format_is_refused_for_a_while() -> None:

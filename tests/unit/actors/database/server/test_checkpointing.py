@@ -122,7 +122,7 @@ def test_a_graph_that_has_not_changed_is_not_visited(monkeypatch: pytest.MonkeyP
     monkeypatch.setattr(
         checkpoint_writer, "write_root", lambda *given: visited.append(1) or write_root(*given)
     )
-    cluster.leader().machine.writer.propose(log_commands.DIGEST_ASKED)
+    cluster.leader().machine.writer.propose(log_commands.encode(log_commands.DigestAsked()))
     checkpoint(cluster)
     assert all(map(is_up_to_date, cluster.servers.values())) and not visited
     cluster.write("CREATE ()")

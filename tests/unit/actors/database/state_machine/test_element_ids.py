@@ -40,16 +40,16 @@ def backup(database: str, cluster_id: str) -> bytes:
 def restored(data: bytes) -> tuple[bytes, bytes]:
     name = "01" * 16
     ended = RestoreEnded(name, len(data), TransactionId(1, 1, 0))
-    part = log_commands.encode_restore(RestorePart(name, 0, memoryview(data)))
-    return part, log_commands.encode_restore(ended)
+    part = log_commands.encode(RestorePart(name, 0, memoryview(data)))
+    return part, log_commands.encode(ended)
 
 
 @pytest.mark.parametrize("first_format", [1, 2])
 def test_a_cluster_of_an_older_version_gets_it_when_all_servers_read_it(first_format: int) -> None:
-    replica = told(Replica(), log_commands.encode_cluster(HERE, first_format))
+    replica = told(Replica(), log_commands.encode(log_commands.ClusterNamed(HERE, first_format)))
     before = replica.database.view()
     assert before.database == ""
-    told(replica, log_commands.encode_format(formats.ELEMENT_IDS))
+    told(replica, log_commands.encode(log_commands.FormatRaised(formats.ELEMENT_IDS)))
     assert replica.database.view().database == str(UUID(HERE))
     assert before.database == "", "a query that runs sees one form"
 
@@ -68,7 +68,7 @@ def test_a_new_cluster_has_it_before_the_first_write() -> None:
 
 
 def test_a_backup_brings_that_of_its_graph() -> None:
-    begun = log_commands.encode_cluster(HERE, formats.NEWEST)
+    begun = log_commands.encode(log_commands.ClusterNamed(HERE, formats.NEWEST))
     replica = told(Replica(), begun, *restored(backup("", ELSEWHERE)))
     assert replica.database.view().database == str(UUID(ELSEWHERE))
     # Handed on once more, it is still the one that the graph began with.
@@ -78,15 +78,17 @@ def test_a_backup_brings_that_of_its_graph() -> None:
 
 def test_a_backup_brings_none_while_an_older_server_may_run() -> None:
     replica = told(
-        Replica(), log_commands.encode_cluster(HERE, 2), *restored(backup("", ELSEWHERE))
+        Replica(),
+        log_commands.encode(log_commands.ClusterNamed(HERE, 2)),
+        *restored(backup("", ELSEWHERE)),
     )
     assert replica.database.view().database == ""
-    told(replica, log_commands.encode_format(formats.ELEMENT_IDS))
+    told(replica, log_commands.encode(log_commands.FormatRaised(formats.ELEMENT_IDS)))
     assert replica.database.view().database == str(UUID(HERE))
 
 
 def test_a_snapshot_keeps_it() -> None:
-    begun = log_commands.encode_cluster(HERE, formats.NEWEST)
+    begun = log_commands.encode(log_commands.ClusterNamed(HERE, formats.NEWEST))
     replica = told(Replica(), begun, *restored(backup("", ELSEWHERE)))
     captured = replica.capture()
     assert captured is not None

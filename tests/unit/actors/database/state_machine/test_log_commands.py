@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.log_commands import (
-    DIGEST_ASKED,
     FRAGMENT_BYTES,
     ClusterNamed,
     Command,
@@ -24,6 +25,7 @@ from rayft.graph.errors import CorruptionError
 U64 = st.integers(0, 2**64 - 1)
 IDS = st.lists(st.builds(TransactionId, U64, U64, U64), max_size=4)
 WRITE_SETS = st.lists(st.binary(max_size=30), max_size=4)
+DIGEST_ASKED = b"\1\3"
 CLUSTER = "0123456789abcdef" * 2
 
 
@@ -31,15 +33,9 @@ NAMES = st.lists(st.builds(Named, st.binary(min_size=1, max_size=255), st.boolea
 
 
 def encode(command: Command) -> bytes:
-    match command:
-        case ClusterNamed():
-            return log_commands.encode_cluster(command.cluster_id)
-        case DigestAsked():
-            return DIGEST_ASKED
-        case DigestAgreed():
-            return log_commands.encode_digest(command.index, command.digest)
-        case Transactions():
-            return log_commands.encode_transactions(command.ids, command.write_sets, command.names)
+    if isinstance(command, Transactions):
+        return log_commands.encode_transactions(command.ids, command.write_sets, command.names)
+    return log_commands.encode(command)
 
 
 @given(IDS, WRITE_SETS, NAMES)
@@ -58,7 +54,7 @@ def test_transactions_without_names_are_written_as_ever() -> None:
 @given(U64, st.binary(min_size=16, max_size=16))
 def test_digests_there_and_back(index: int, digest: bytes) -> None:
     assert log_commands.decode(DIGEST_ASKED) == DigestAsked()
-    payload = log_commands.encode_digest(index, digest)
+    payload = log_commands.encode(log_commands.DigestAgreed(index, digest))
     assert log_commands.decode(payload) == DigestAgreed(index, digest)
     for damaged in (payload[:-1], payload + b"x", DIGEST_ASKED + b"x"):
         with pytest.raises(CorruptionError):
@@ -66,7 +62,9 @@ def test_digests_there_and_back(index: int, digest: bytes) -> None:
 
 
 def test_cluster_there_and_back() -> None:
-    assert log_commands.decode(log_commands.encode_cluster(CLUSTER)) == ClusterNamed(CLUSTER)
+    assert log_commands.decode(
+        log_commands.encode(log_commands.ClusterNamed(CLUSTER))
+    ) == ClusterNamed(CLUSTER)
 
 
 @given(
@@ -97,8 +95,8 @@ def test_a_payload_cut_short_is_refused(ids: list[TransactionId], write_sets: li
     "name", ["", "0123", CLUSTER + "0", CLUSTER[:-1] + "g", CLUSTER[:-1] + " ", CLUSTER.upper()]
 )
 def test_a_cluster_that_is_no_name_is_refused(name: str) -> None:
-    with pytest.raises(CorruptionError, match=r"names no cluster|the cluster's name"):
-        log_commands.decode(log_commands.encode_cluster(name))
+    with pytest.raises(CorruptionError, match="damaged"):
+        log_commands.decode(log_commands.encode(log_commands.ClusterNamed(name)))
 
 
 @pytest.mark.parametrize("payload", [b"\2\1\0\0\0\0", b"\1\x63", b"\0\0"])
@@ -130,3 +128,14 @@ def test_a_large_payload_becomes_several_entries(size: int, pieces: int) -> None
     assert log_commands.join([data for _, data in timed]) == (payload, 2**41)
     assert log_commands.join([data for _, data in entries]) == (payload, 0)
     assert max(len(data) for _, data in timed) <= FRAGMENT_BYTES
+
+
+RELEASED = Path(__file__).with_name("released_commands.txt").read_text().splitlines()
+
+
+@pytest.mark.parametrize("line", RELEASED, ids=lambda line: line.split()[0])
+def test_each_kind_keeps_the_bytes_of_the_last_release(line: str) -> None:
+    name, payload = line.split()[0], bytes.fromhex(line.split()[1])
+    command = log_commands.decode(payload)
+    assert type(command) is log_commands.class_of(payload) is getattr(log_commands, name)
+    assert encode(command) == payload

@@ -290,11 +290,11 @@ def test_a_busy_database_leaves_transactions_to_the_others(
 def test_an_upgrade_must_end_first_and_keeps_programs_that_fall_back(nodes: int) -> None:
     bench = Bench.__new__(Bench)
     Machines.__init__(bench, 2)
-    bench.append((EntryKind.COMMAND, log_commands.encode_cluster("cd" * 16, 3)))
+    bench.append((EntryKind.COMMAND, log_commands.encode(log_commands.ClusterNamed("cd" * 16, 3))))
     bench.lead(1)
     bench.query("", f"UNWIND range(1, {nodes}) AS i CREATE ()")
     assert code(bench.change(c.CreateDatabase("one"))) == "DatabaseUnavailable"
-    bench.append((EntryKind.COMMAND, log_commands.encode_format(4)))
+    bench.append((EntryKind.COMMAND, log_commands.encode(log_commands.FormatRaised(4))))
     bench.lead(2)
     guarded = c.CreateDatabase("two", guarded=True)
     assert code(bench.change(c.CreateDatabase("one"))) == ""

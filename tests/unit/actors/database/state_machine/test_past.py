@@ -338,7 +338,7 @@ def test_a_past_state_cannot_be_named_while_a_restore_is_on_its_way(bench: Histo
     machine.turn()
     ended = log_commands.RestoreEnded("ab" * 16, 0, log_commands.NOBODY, 1)
     database = machine.replica.databases.named("one")
-    machine.writer.propose(log_commands.encode_restore(ended), written=[database])
+    machine.writer.propose(log_commands.encode(ended), written=[database])
     tasks.pop()()
     machine.turn()
     assert b"is being restored" in bench.leader.take()[reset.id].body

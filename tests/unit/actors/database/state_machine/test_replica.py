@@ -141,7 +141,7 @@ def test_the_cluster_is_named_once_and_for_all() -> None:
     history = History()
     leader, follower = led(history), Replica()
     for name in (CLUSTER, "f" * 32):
-        payload = log_commands.encode_cluster(name)
+        payload = log_commands.encode(log_commands.ClusterNamed(name))
         history.append(log_commands.split(payload))
         leader.speculate(payload, 0.0)
     history.feed(leader)
@@ -377,7 +377,7 @@ def restored(replica: Replica) -> Replica:
 def test_a_replica_restored_from_a_snapshot_goes_on_alike() -> None:
     history = History()
     leader = led(history)
-    payload = log_commands.encode_cluster(CLUSTER)
+    payload = log_commands.encode(log_commands.ClusterNamed(CLUSTER))
     history.append(log_commands.split(payload))
     leader.speculate(payload, 0.0)
     history.commit(history.write(leader, "a", "b"))
@@ -477,7 +477,7 @@ def test_gathered_write_sets_are_applied_before_a_command_and_at_the_last_entry(
 
     for node in range(300):
         gathered = transaction(NewNode(node, ("A",), {"p": node}), NodeValue(node // 2, "p", node))
-    asked = history.append(log_commands.split(log_commands.encode_digest_asked((0,))))
+    asked = history.append(log_commands.split(log_commands.encode(log_commands.DigestAsked((0,)))))
     transaction(NodeDeleted(7))
     follower.gathers_until = transaction(NewNode(7, (), {}))  # not valid as one write set
     history.feed(follower, gathered)

@@ -17,7 +17,7 @@ from rayft.actors.database.state_machine import commands
 from rayft.actors.database.state_machine.log_commands import (
     RestorePart,
     decode,
-    encode_restore,
+    encode,
     join,
 )
 from rayft.actors.database.state_machine.restoring import restorer as restore_module
@@ -489,6 +489,6 @@ def test_a_damaged_end_in_the_log(machines: Machines) -> None:
     (proposal,) = machines.leader.proposals()
     command = decode(join([proposal.payloads[0][1]])[0])
     wrong = replace(command, size=len(data) - 1)  # type: ignore[type-var]
-    machines.append((EntryKind.COMMAND, encode_restore(wrong)))  # type: ignore[arg-type]
+    machines.append((EntryKind.COMMAND, encode(wrong)))  # type: ignore[arg-type]
     with pytest.raises(CorruptionError):
         machines.feed(2)

@@ -28,10 +28,10 @@ from rayft.actors.database.state_machine.committed_entries import (
 )
 from rayft.actors.database.state_machine.log_archiving import LATE_SECONDS
 from rayft.actors.database.state_machine.log_commands import (
-    DIGEST_ASKED,
+    DigestAsked,
     TransactionId,
     UsersChanged,
-    encode_users,
+    encode,
     split,
 )
 from rayft.actors.database.storage.backup_file import BackupHead, LogPlace, write_graph
@@ -420,7 +420,7 @@ def test_no_error_ends_the_archiving(world: World, monkeypatch: pytest.MonkeyPat
 
 def test_no_password_is_archived(world: World) -> None:
     user = User("ada", "$scrypt$ln=1,r=1,p=1$AAAA$AAAA", 7, ("admin",))
-    payload = encode_users(UsersChanged(UserChange((user,)), TransactionId(1, 2, 3)))
+    payload = encode(UsersChanged(UserChange((user,)), TransactionId(1, 2, 3)))
     world.archiver.turn()
     world.machines.append(*split(payload, 1_000))
     world.machines.feed()
@@ -437,7 +437,7 @@ def test_an_old_archiver_gets_no_hash_of_a_long_change(
 ) -> None:
     monkeypatch.setattr(log_archiving, "PIECE_BYTES", piece_bytes)
     users = tuple(User(f"u{n}", f"$scrypt$ln=1,r=1,p=1$ZZZZ${'Z' * 1_000}", 7) for n in range(600))
-    payload = encode_users(UsersChanged(UserChange(users), TransactionId(1, 2, 3)))
+    payload = encode(UsersChanged(UserChange(users), TransactionId(1, 2, 3)))
     world.archiver.turn()
     world.machines.append(*split(payload, 1_000))
     world.machines.feed()
@@ -447,7 +447,7 @@ def test_an_old_archiver_gets_no_hash_of_a_long_change(
     entries = [entry for _, found in files for entry in found]
     assert not any(b"scrypt" in entry.data for entry in entries)
     commands = CommandAssembler().of(entries)
-    assert [one.time_ms for one in commands if one.payload == DIGEST_ASKED] == [1_000]
+    assert [one.time_ms for one in commands if one.payload == encode(DigestAsked())] == [1_000]
 
 
 def test_users_are_archived_without_their_hashes(world: World) -> None:
@@ -455,7 +455,7 @@ def test_users_are_archived_without_their_hashes(world: World) -> None:
     users = tuple(User(f"u{n}", f"$scrypt$ln=1,r=1,p=1$ZZZZ${secret}", 7) for n in range(600))
     world.asks_for_users = True
     world.back_up()
-    payload = encode_users(UsersChanged(UserChange(users), TransactionId(1, 2, 3)))
+    payload = encode(UsersChanged(UserChange(users), TransactionId(1, 2, 3)))
     world.machines.append(*split(payload, 1_000))
     world.machines.feed()
     world.write()
