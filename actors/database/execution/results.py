@@ -263,7 +263,8 @@ def _summary(
     plan, notes = result.plan, result.notifications
     explained = plan is not None and not result.profiled  # it asked for no rows
     notes = (*notes, UNKNOWN_TYPE) if is_unreadable else notes
-    summary = (_cached_summary if plan is None else _encode_summary)(
+    encode: Callable[..., bytes] = _cached_summary if plan is None else _encode_summary
+    summary = encode(
         result.query_type,
         database,
         None if result.counters is None else structs.astuple(result.counters),
@@ -284,7 +285,7 @@ def _encode_summary(
     notifications: tuple[Notification, ...],
     dialect: int,
     has_bookmark: bool,
-    more: Any,
+    more: dict[str, Any] | None,
 ) -> bytes:
     """A summary up to the value of its bookmark if it has one, or else to that of its time."""
     # Memgraph's C client reads has_more without looking whether it is there.

@@ -156,7 +156,7 @@ class _Inputs(Struct):
         return self._take(False, count, self._source.relationships)
 
     def _take(self, of_nodes: bool, count: int, new: Callable[[int], int]) -> int:
-        earlier, place = self._statement.ids, self._reused
+        earlier, place = cast(_Ranges, self._statement.ids), self._reused
         if place < len(earlier) and earlier[place][::2] == (of_nodes, count):
             first, self._reused = earlier[place][1], place + 1
         else:
