@@ -383,9 +383,10 @@ class Transaction:
         execution = self._execution(prepared, parameters)
         execution.context.check_deleted = False  # only a statement that writes can meet them
         division, limits = executable.division, self._limits
+        is_constant = self.read_only or (self._shared and self.write_set.empty)
         if part[1] > 1:
             chunks = one_part(executable.plan, executable.operator, execution, *part)
-        elif division is not None and limits.workers is not None and self.read_only:
+        elif division is not None and limits.workers is not None and is_constant:
             chunks = division.rows(execution, limits, is_asked=prepared.is_parallel)
         else:
             chunks = executable.operator.stream(execution)

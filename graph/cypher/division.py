@@ -22,6 +22,7 @@ from rayft.graph.cypher.plan import Gather, Plan
 from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.errors import GraphError
+from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE
 from rayft.graph.values.vector import Chunk
@@ -183,8 +184,8 @@ class Division:
         )
         if found is None or workers is None:
             return False
-        queue = workers.open(limits.owner, is_asked=is_asked)
-        if not queue.size:
+        queue = workers.open(limits.owner, stored_root(execution.context.root), is_asked=is_asked)
+        if queue.size < (1 if is_asked else 2):
             queue.close()
             return False
         trial = None if is_asked else _Trial(self._seconds, queue.size)

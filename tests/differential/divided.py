@@ -36,7 +36,7 @@ class ShuffledWorkers:
         self.seconds += self.step
         return self.seconds
 
-    def open(self, owner, *, is_asked):
+    def open(self, owner, root, *, is_asked):
         self.opened += 1
         return self
 

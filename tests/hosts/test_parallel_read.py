@@ -48,7 +48,7 @@ def _readers(database):
         return sum(n for _, item, n in session.run("SHOW STORAGE INFO") if item == "readers")
 
 
-@pytest.mark.parametrize("readers", [0])
+@pytest.mark.parametrize("readers", [0, 2])
 def test_each_host_does_a_third_and_none_is_needed(readers):
     with Rig(hosts=3) as rig, ThreadPoolExecutor(1) as pool:
         database = HostedDatabase(rig, [f"--readers={readers}"])

@@ -279,9 +279,8 @@ class Executor:
     def _run_read(
         self, context: RequestContext, transaction: OpenTransaction, prepared: Prepared, short: bool
     ) -> Reply:
-        workers, is_first = self.runtime.workers, type(context.request) is Begin
-        if not short and workers is not None and is_first and prepared.is_parallel:
-            transaction.view, transaction.work = workers.common_view(transaction), None
+        if not short and (common := self._common_view(context)) is not None:
+            transaction.view, transaction.work = common, None
         view = self._start(transaction) if transaction.work is None else transaction.view
         work, request = transaction.work, context.request
         if work is None or view is None:
@@ -294,13 +293,23 @@ class Executor:
             return context.reply(Status.DECLINED)
         return self.answer(context, result, view.index)
 
+    def _common_view(self, context: RequestContext) -> View | None:
+        """A state that all servers have, if a transaction begins with a read on all of them."""
+        workers, prepared = self.runtime.workers, context.prepared
+        is_parallel = prepared is not None and prepared.is_parallel and prepared.kind == "read"
+        is_first = is_parallel and type(context.request) is Begin
+        return workers.common_view(context.transaction) if workers and is_first else None
+
     def _run_recorded(
         self, context: RequestContext, transaction: OpenTransaction, short: bool
     ) -> Reply | None:
         """Run a statement or move a COMMIT on, in a transaction that may write. It may wait."""
         statement, prepared, bound = context.statement, context.prepared, context.bound
         if not transaction.statements and context.unanswered is None:
-            self._start(transaction)
+            common = None if short else self._common_view(context)
+            view = self._start(transaction)
+            if common is not None and common.root is view.root and common.index > view.index:
+                transaction.view = replace(view, index=common.index)
         while True:
             recording = transaction.recording or _closed(transaction)
             if (write := context.unanswered) is not None:

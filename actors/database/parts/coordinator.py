@@ -113,7 +113,7 @@ class Coordinator:
 
     Args:
         poll: has the answers of the helpers so far; None if only this process's threads work.
-        beside_readers: the threads that work here if readers of the same server help.
+        beside_readers: so many threads work here however many readers of this server help.
         closed: is called at the end.
     """
 
@@ -144,9 +144,10 @@ class Coordinator:
         return self._slots_here() + sum(helper.slots for helper in self._helpers.values())
 
     def _slots_here(self) -> int:
-        if any(helper.slots and helper.is_near for helper in self._helpers.values()):
-            return self._beside_readers
-        return self._threads.count if self._is_asked or self._gain.pays() else 0
+        """The threads that work here: fewer for each reader of the same server that helps."""
+        near = sum(helper.slots for helper in self._helpers.values() if helper.is_near)
+        threads = self._threads.count if self._is_asked or self._gain.pays() else 0
+        return max(threads - near, self._beside_readers if near else 0)
 
     def put(self, part: Part) -> None:
         self._waiting.append(_Sent(part))

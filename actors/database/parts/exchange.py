@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from queue import Empty, SimpleQueue
 from typing import Any
@@ -16,7 +17,7 @@ from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.parts.coordinator import Coordinator, Inbox, Poll
 from rayft.actors.database.parts.helper import Helper
-from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.rpc.part_notes import Hold, PartNote, Release, RunPart
 
 __all__ = ["Exchange"]
@@ -32,7 +33,7 @@ class Exchange:
     Args:
         send: takes a note for the server's relay.
         has_helpers: whether other processes may answer, given whether all servers are asked.
-        beside_readers: the threads that run parts here while readers of the same server help.
+        beside_readers: see ``Coordinator``.
     """
 
     def __init__(
@@ -49,6 +50,10 @@ class Exchange:
         self._has_helpers, self._beside_readers = has_helpers, beside_readers
         self._inboxes: dict[int, Inbox] = {}  # by read
 
+    def within(self, runtime: Runtime) -> Runtime:
+        """The runtime with these workers, if there are threads."""
+        return replace(runtime, workers=self) if self._threads.count else runtime
+
     def receive(self, note: PartNote) -> None:
         body = note.body
         if isinstance(body, Hold):
@@ -63,7 +68,9 @@ class Exchange:
     def thread_seconds(self) -> float:
         return self._runtime.thread_time()
 
-    def open(self, owner: Any, *, is_asked: bool) -> Coordinator:
+    def open(self, owner: OpenTransaction, root: object, *, is_asked: bool) -> Coordinator:
+        if owner.view is None or owner.view.root is not root:  # as in a trigger
+            return Coordinator(NO_THREADS, None, is_asked=False)
         view = self._shared_view(owner, is_asked)
         if view is None:
             return Coordinator(self._threads, None, is_asked=is_asked)
@@ -86,7 +93,7 @@ class Exchange:
 
     def _newer_view(self, transaction: OpenTransaction) -> View | None:
         view, states = self._shared_view(transaction, True), self.helper.states
-        if view is None or states is None:
+        if view is None:
             return None
         number, in_lane = transaction.database.record.number, self.helper.in_lane
         own: SimpleQueue[Any] = SimpleQueue()

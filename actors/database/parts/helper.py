@@ -51,7 +51,7 @@ class Helper:
     """Thread-safe.
 
     Args:
-        states: None in a server that has no graph.
+        threads: none in a server that has no graph.
         in_lane: queues a task for the thread that applies the log, which then applies what it has.
         memory: gives the memory that the process's statements share.
     """
@@ -60,7 +60,7 @@ class Helper:
         self,
         runtime: Runtime,
         threads: PartThreads,
-        states: States | None,
+        states: States,
         in_lane: Callable[[Task], None],
         memory: Callable[[], SharedMemory],
         send: Callable[[PartNote], None],
@@ -71,17 +71,21 @@ class Helper:
         self._lock = threading.Lock()
         self._reads: dict[int, _Read] = {}
 
+    @property
+    def is_helping(self) -> bool:
+        return bool(self._reads)
+
     def on_hold(self, sender: Address, hold: Hold, *, is_own: bool) -> None:
         """``is_own``: this process coordinates the read, and so needs no part sent."""
         states, now = self.states, self._runtime.clock()
-        if states is not None and not hold.index:
+        if self._threads.count and not hold.index:
             self.in_lane(lambda: self._tell(sender, hold, states.watch(hold.database), 0))
             return
         with self._lock:
             read = known = self._reads.get(hold.read)
-            if read is None and states and not is_own and len(self._reads) < READS_MAX:
+            if read is None and self._threads.count and not is_own and len(self._reads) < READS_MAX:
                 read = self._reads[hold.read] = _Read(sender, hold, now)
-        if read is None or states is None:
+        if read is None:
             self._tell(sender, hold, 0, 0)
             return
         read.hold, read.heard_at = hold, now
@@ -160,7 +164,7 @@ class Helper:
             silent = [number for number, read in self._reads.items() if read.heard_at < since]
         for number in silent:
             self.on_release(number)
-        if self.states is not None and self.states.is_in_use:
+        if self.states.is_in_use:
             self.in_lane(self.states.sweep)
 
 

@@ -13,9 +13,10 @@ from msgspec import structs
 
 from rayft.actors.database.rpc.part_notes import EVERY, OWN, Address, Hold, PartDone, PartNote
 
-__all__ = ["Relay"]
+__all__ = ["Readers", "Relay"]
 
 Send = Callable[[PartNote], None]
+Readers = Callable[[bool], Mapping[int, Send]]
 
 # Rows share their way with Raft's messages. So no more of them go to other servers in a second, or
 # at once. A part with more is handed back.
@@ -29,7 +30,7 @@ class Relay:
 
     Args:
         own: takes the notes for the server's own process.
-        readers: gives what takes the notes of each ready reader, by the reader's number.
+        readers: gives what takes the notes of each reader, or of each ready one, by its number.
         peers: gives the other servers that know these notes.
     """
 
@@ -37,20 +38,24 @@ class Relay:
         self,
         server_id: int,
         own: Send,
-        readers: Callable[[], Mapping[int, Send]],
+        readers: Readers,
         peers: Callable[[], Collection[int]],
         to_peer: Callable[[int, PartNote], None],
         clock: Callable[[], float],
     ) -> None:
-        self.long_read_at = -inf  # when a long read last asked for helpers here
+        self._long_read_at = -inf
         self._id, self._own, self._readers, self._peers = server_id, own, readers, peers
         self._to_peer, self._clock = to_peer, clock
         self._lock = threading.Lock()
         self._spare_bytes, self._counted_at = float(BURST_BYTES), clock()
 
+    def has_long_reads(self, seconds: float) -> bool:
+        """Whether a long read has asked for helpers here in the last so many seconds."""
+        return self._clock() - self._long_read_at < seconds
+
     def has_helpers(self, is_asked: bool) -> bool:
         """Whether a read of the server's own process has any other to ask."""
-        return bool(self._readers() or (is_asked and self._peers()))
+        return bool(self._readers(True) or (is_asked and self._peers()))
 
     def send(self, note: PartNote, reader: int = OWN) -> None:
         """Pass on a note of the server's own process, or of one of its readers."""
@@ -69,7 +74,8 @@ class Relay:
 
     def deliver(self, note: PartNote) -> None:
         """Give a note to the processes of this server that it is for."""
-        body, reader, readers = note.body, note.to.reader, self._readers()
+        body, reader = note.body, note.to.reader
+        readers = self._readers(reader == EVERY)
         if reader == EVERY:
             receivers = [*readers.values()] or [self._own]
         else:
@@ -78,7 +84,7 @@ class Relay:
             is_near = note.sender.server == self._id
             body = structs.replace(body, processes=len(receivers), is_near=is_near)
             if body.age_seconds >= LONG_SECONDS:
-                self.long_read_at = self._clock()
+                self._long_read_at = self._clock()
         for receive in receivers:
             receive(structs.replace(note, body=body))
 

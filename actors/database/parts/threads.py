@@ -16,7 +16,7 @@ from rayft.actors.base.thread_pool import ThreadPool
 from rayft.actors.database.execution.query_threads import has_other_long_tasks
 from rayft.actors.database.execution.runtime import Task
 
-__all__ = ["PartThreads", "ThreadGain"]
+__all__ = ["NO_THREADS", "PartThreads", "ThreadGain"]
 
 # Parts hold the interpreter's lock for a third of their time or more, so further threads only wait.
 THREADS_MAX = 4
@@ -29,11 +29,18 @@ class PartThreads:
 
     def __init__(self, cores: int, new_pool: Callable[[int, str], Executor] = ThreadPool) -> None:
         self.count = min(cores, THREADS_MAX)
-        self._pool = new_pool(self.count, "part")
+        self._new_pool, self._pool = new_pool, new_pool(self.count, "part")
+
+    def one(self) -> PartThreads:
+        """A further thread of the same kind, unless there are none."""
+        return PartThreads(min(self.count, 1), self._new_pool)
 
     def submit(self, task: Task, done: Callable[[float, float], None] = lambda *_: None) -> None:
         """Run a task, and then give ``done`` its processor seconds and its elapsed ones."""
         self._pool.submit(_run, task, done, current_own_log())
+
+
+NO_THREADS = PartThreads(0)  # of a process that divides no read, and helps with none
 
 
 def _run(task: Task, done: Callable[[float, float], None], own_log: OwnLog | None) -> None:

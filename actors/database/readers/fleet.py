@@ -17,11 +17,13 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.execution.context import OWN_GATEWAY, RequestContext
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
 from rayft.actors.database.execution.stages import Stage
+from rayft.actors.database.parts.relay import Relay
 from rayft.actors.database.readers import messages
 from rayft.actors.database.readers.board import Board, Posting
 from rayft.actors.database.readers.link import Call, Link, ReaderLauncher
-from rayft.actors.database.readers.sizing import Demand, readers_max
+from rayft.actors.database.readers.sizing import KEPT_SECONDS, Demand, readers_max
 from rayft.actors.database.rpc.codec import encode_requests
+from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.peer_messages import ViewsWanted
 from rayft.actors.database.rpc.replies import ReaderList, Reply, Status
 from rayft.actors.database.rpc.requests import FindDatabase, Request
@@ -74,6 +76,7 @@ class Fleet:
         launcher: ReaderLauncher | None,
         reply: Callable[[int, Sequence[Reply]], None],
         cores: int,
+        relay: Relay,
     ) -> None:
         self.links: tuple[Link, ...] = ()
         self.answered_count = 0  # statements that readers have run
@@ -85,6 +88,8 @@ class Fleet:
         self._launcher = launcher
         self._reply = reply
         self._cores = cores
+        self._relay = relay
+        self._numbers = count(1)
         self._board: Board | None = None
         self._demand = Demand()
         self._lock = threading.Lock()  # of changes to the list of links
@@ -99,6 +104,12 @@ class Fleet:
         """The readers that take new transactions."""
         now = self._clock()
         return [link for link in self.links if link.is_ready(now)]
+
+    def part_takers(self, only_ready: bool) -> dict[int, Callable[[PartNote], None]]:
+        """What takes each reader's notes about parts, by the reader's number."""
+        return {
+            link.number: link.send_parts for link in (self.ready() if only_ready else self.links)
+        }
 
     def storage_items(self) -> list[tuple[str, int]]:
         """The rows of SHOW STORAGE INFO about readers."""
@@ -199,6 +210,7 @@ class Fleet:
             return
         now, read_seconds = self._clock(), self._executor.query_log.read_seconds
         wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
+        wanted = most if self._relay.has_long_reads(KEPT_SECONDS) else wanted
         self._resize(wanted if given is None else given, now)
         if not (links := self.links):
             return
@@ -262,7 +274,7 @@ class Fleet:
             self._start(now)
 
     def _start(self, now: float) -> None:
-        link = Link(started_at=now, heard_at=now)
+        link = Link(next(self._numbers), started_at=now, heard_at=now)
         with self._lock:
             if self._launcher is not None:
                 self._board = self._board or self._launcher.new_board()
@@ -307,6 +319,8 @@ class Fleet:
                 call := link.calls.pop(message.call, None)
             ):
                 call.then(message.reply)
+        elif isinstance(message, messages.Parts):
+            self._relay.send(message.note, link.number)
         elif isinstance(message, messages.Logged):
             self._executor.runtime.log_query(message.fields)
         else:

@@ -7,7 +7,8 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from rayft.actors.database.readers.board import Board
-from rayft.actors.database.readers.messages import Report, ToReader, encode
+from rayft.actors.database.readers.messages import Parts, Report, ToReader, encode
+from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.replies import Reply
 
 __all__ = ["Call", "Link", "ReaderLauncher", "ReaderProcess"]
@@ -50,6 +51,7 @@ class Call:
 class Link:
     """A reader that is starting or running."""
 
+    number: int  # from 1, in the order of their starts
     started_at: float
     heard_at: float
     process: ReaderProcess = field(init=False)
@@ -62,6 +64,9 @@ class Link:
 
     def send(self, message: ToReader) -> None:
         self.process.send(encode(message))
+
+    def send_parts(self, note: PartNote) -> None:
+        self.send(Parts(note))
 
     def is_heard(self, now: float) -> bool:
         return now - self.heard_at < SILENT_SECONDS

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from rayft.actors.base.errors import DirectoryRefused
-from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.database import Database
 from rayft.actors.database.readers.heap_indexes import WithoutHeapIndexes, drop_heap_indexes
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.roots import StoredRoots
@@ -60,8 +60,6 @@ class LogFollower:
                 drop_heap_indexes(database.head)
             written.clear()
 
-    def view(self, database: Database, index: int) -> View | None:
-        """A database's graph as of an applied index; None if it may have changed since."""
-        if index < self._written_at.get(database.record.number, self._checkpoint_index):
-            return None
-        return View(database.view(), index)
+    def unchanged_since(self, database: Database) -> int:
+        """An applied index since which a database has not been written."""
+        return self._written_at.get(database.record.number, self._checkpoint_index)

@@ -10,6 +10,7 @@ from typing import Any, TypeAlias
 from msgspec import Struct, msgpack
 
 from rayft.actors.database.execution.query_log import TextTotals
+from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.raft.messages import Entry
 
@@ -22,6 +23,7 @@ __all__ = [
     "IndexTold",
     "IndexWanted",
     "Logged",
+    "Parts",
     "Report",
     "Tick",
     "ToReader",
@@ -105,14 +107,20 @@ class Logged(_Message):
     fields: dict[str, Any]
 
 
+class Parts(_Message):
+    """A note about the parts of a read, in either direction (``parts/``)."""
+
+    note: PartNote
+
+
 class Damaged(_Message):
     """A block of a checkpoint has a wrong checksum, or cannot be read."""
 
     name: bytes
 
 
-ToReader: TypeAlias = Asked | Entries | IndexTold | Tick
-ToServer: TypeAlias = Answer | EntriesWanted | IndexWanted | Report | Logged | Damaged
+ToReader: TypeAlias = Asked | Entries | IndexTold | Tick | Parts
+ToServer: TypeAlias = Answer | EntriesWanted | IndexWanted | Report | Logged | Damaged | Parts
 
 encode = msgpack.Encoder().encode
 # Both raise ``ValueError`` if the message is damaged.

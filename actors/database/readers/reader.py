@@ -29,6 +29,9 @@ from rayft.actors.database.execution.memory_pool import QUERIES_PART
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.stages import Stage
+from rayft.actors.database.parts.assembly import reader_exchange
+from rayft.actors.database.parts.states import States
+from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.readers import messages, moving
 from rayft.actors.database.readers.board import Board
 from rayft.actors.database.readers.following import Following, Waiting
@@ -91,10 +94,20 @@ class Reader(Keeper):
         runtime: Runtime,
         links: ReaderLinks,
         new_engine: NewEngine,
+        part_threads: PartThreads = NO_THREADS,
     ) -> None:
         snapshots = SnapshotStore(disk, read_only=True, keeper=self)
         self.follower = LogFollower(snapshots)
         runtime = replace(runtime, log_query=lambda fields: self._send(messages.Logged(fields)))
+        self.parts = reader_exchange(
+            runtime,
+            part_threads,
+            States(lambda: self.follower.replica, self.follower.unchanged_since, runtime.clock),
+            lambda task: links.submit(task),
+            lambda: self.executor.memory,
+            lambda note: self._send(messages.Parts(note)),
+        )
+        runtime = self.parts.within(runtime)
         self.executor = Executor(runtime, self._reply, lambda task: task(), settings, new_engine)
         self._transactions = self.executor.transactions
         self._following = Following(self.follower, board, self.executor, self._send, self._update)
@@ -134,6 +147,8 @@ class Reader(Keeper):
             submit(partial(self._following.on_index, message.index))
         elif isinstance(message, messages.Entries):
             submit(partial(self._following.on_entries, message))
+        elif isinstance(message, messages.Parts):
+            self.parts.receive(message.note)
         elif isinstance(message, messages.Asked):
             (request,) = decode_requests(message.request)
             request.id = message.call
@@ -395,6 +410,7 @@ class Reader(Keeper):
         process = executor.runtime.process_memory
         running = sum(one.stage is Stage.RUNNING for one in transactions)
         self._is_borrowing = is_borrowing or running > 0 or any(t.cursors for t in transactions)
+        self._is_borrowing |= self.parts.helper.is_helping
         if not is_borrowing:  # or the server would take each short wait for a constant load
             self._running = running
         read_seconds, totals = executor.query_log.drain()
@@ -429,6 +445,7 @@ class Reader(Keeper):
         executor, now, self._has_ticked = self.executor, self._clock(), True
         self._following.sweep(tick.committed)
         self._transactions.sweep(now)
+        self.parts.helper.sweep()
         executor.query_log.sweep(now)
         self._report_held(now)
         memory, databases = executor.memory, self.follower.replica.databases

@@ -24,8 +24,10 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime
-from rayft.actors.database.parts.in_server import ServerParts
-from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.parts.assembly import server_exchange
+from rayft.actors.database.parts.exchange import Exchange
+from rayft.actors.database.parts.relay import Relay
+from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.readers.fleet import Fleet
 from rayft.actors.database.readers.link import ReaderLauncher
 from rayft.actors.database.rpc.codec import decode_requests
@@ -129,7 +131,7 @@ class Surroundings(Runtime):
     core: Mapping[str, Any] = field(default_factory=dict)  # further fields of ``CoreConfig``
     neighbours: NeighbourFiles | None = None  # saved graphs of vector indexes
     reader_launcher: ReaderLauncher | None = None  # None: this server can have no reader actors
-    part_threads: PartThreads | None = None  # None: this server runs every read in one piece
+    part_threads: PartThreads = NO_THREADS
     cores: int = 1  # that the servers of this machine may use together
 
 
@@ -374,9 +376,9 @@ class Assembly(Keeper):
     def _build(self, inform: Callable[[Request], Reply]) -> None:
         settings, around, mailbox = self.settings, self._around, self.mailbox
         identity = self.directory.identity
-        self.parts = self._build_parts()
+        self.parts, self.relay = self._build_parts()
         self.executor = Executor(
-            replace(around, workers=self.parts.workers),
+            self.parts.within(around),
             self._links.reply,
             mailbox.statements.submit,
             settings.queries,
@@ -418,20 +420,21 @@ class Assembly(Keeper):
         self.log_thread = LogThread(self.wal, self.snapshots, mailbox, self.machine_thread.install)
         has_files = self.machine.has_graph and settings.log_size_snapshot_threshold >= 0
         launcher, reply = around.reader_launcher if has_files else None, self._links.reply
-        self.fleet = Fleet(self.machine, self.core, self.snapshots, launcher, reply, around.cores)
+        self.fleet = Fleet(
+            self.machine, self.core, self.snapshots, launcher, reply, around.cores, self.relay
+        )
         self._build_loop(identity)
         self.dispatcher = Dispatcher(self.machine, inform, self.fleet)
 
-    def _build_parts(self) -> ServerParts:
-        return ServerParts(
-            self.server_id,
+    def _build_parts(self) -> tuple[Exchange, Relay]:
+        has_graph = self.case is None and not self.is_witness
+        return server_exchange(
             self._around,
-            self._around.part_threads,
+            self._around.part_threads if has_graph else NO_THREADS,
             self.replica,
-            self.case is None and not self.is_witness,
             self,
             lambda: self.executor.memory,
-            dict,
+            lambda only_ready: self.fleet.part_takers(only_ready),
             lambda: self._other_members() & {server for server, _ in self._links.connected()},
         )
 
@@ -489,7 +492,7 @@ class Assembly(Keeper):
             administrator=self.administrator,
             dismiss=self._around.dismiss,
             become=self._become,
-            on_parts=self.parts.relay.deliver,
+            on_parts=self.relay.deliver,
             post=self.fleet.post,
         )
 

@@ -21,8 +21,10 @@ from rayft.actors.database.execution.algorithms import engine_with_tasks
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.query_threads import SWITCH_INTERVAL_SECONDS, QueryThreads
 from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers.board import open_board
 from rayft.actors.database.readers.reader import Reader
+from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.channels import Channels, frame_cutter
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.connection import Connection
@@ -122,7 +124,8 @@ class _Process:
             process_memory=RealMemory(),
         )
         disk, engines = FileDisk(directory), engine_with_tasks()
-        self._reader = Reader(disk, open_board(board), settings, runtime, self, engines)
+        threads = PartThreads(usable_cores())
+        self._reader = Reader(disk, open_board(board), settings, runtime, self, engines, threads)
 
     def start(self) -> None:
         SPARE_MEMORY.has_room = self._reader.executor.memory.can_spare

@@ -51,8 +51,8 @@ class Workers(Protocol):
     def thread_seconds(self) -> float:
         """The processor time of the calling thread."""
 
-    def open(self, owner: Any, *, is_asked: bool) -> PartQueue:
-        """A queue for a statement of ``QueryLimits.owner``.
+    def open(self, owner: Any, root: object, *, is_asked: bool) -> PartQueue:
+        """A queue for a statement of ``QueryLimits.owner``, which reads this stored root.
 
         ``is_asked``: the statement has ``runtime=parallel``.
         """

@@ -19,6 +19,7 @@ from actor_fakes import MemoryDisk
 from neo4j.time import DateTime
 
 from rayft.actors.base.addresses import Place
+from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import RaftInfo, Request
 from rayft.actors.database.server.administration_server import PeerMet
@@ -277,6 +278,10 @@ class LittleCluster:
     def further_surroundings(self, server: Server) -> dict[str, Any]:
         """Fields of ``Surroundings`` that a subclass gives a server."""
         return {}
+
+    def part_threads(self, is_alive: Callable[[], bool]) -> PartThreads:
+        """The threads in which a reader runs parts of reads."""
+        return NO_THREADS
 
     def join(self) -> Server:
         """Start a server that waits to be added."""

@@ -77,7 +77,8 @@ class LittleReader:
             process_memory=self.memory,
         )
         settings = server.assembly.settings.queries
-        self.reader = Reader(server.disk, board, settings, runtime, self, Engine)
+        threads = server.cluster.part_threads(lambda: self.alive)
+        self.reader = Reader(server.disk, board, settings, runtime, self, Engine, threads)
         self.lane = _Worker("lane", _raise, self.reader.finish)
         self.submit = self.lane.submit
         server.workers += [self.inbound, self.lane, self.threads, self.outbound]

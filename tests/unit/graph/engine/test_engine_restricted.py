@@ -105,6 +105,7 @@ def test_only_these_modules_look_behind_a_view():
     assert sorted(path.stem for path in users) == [
         "branch_procedures",  # the diff compares blocks, and then applies the restrictions itself
         "delete",  # for the memory that a deletion takes
+        "division",  # to name the state that other processes must have; it reads nothing of it
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself
         "prepared",  # for when to plan again
         "statement_writer",  # for the memory that a write takes

@@ -15,10 +15,12 @@ from reader_cluster import ReaderCluster, rows_of
 
 from rayft.actors.database.parts import coordinator, exchange, helper, relay
 from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.readers import sizing
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
+from rayft.graph.cypher import division
 from tests.make_request import Autocommit
 
 NODES = 600
@@ -51,11 +53,11 @@ class PartsCluster(ReaderCluster):
         self.write(f"UNWIND range(0, {NODES - 1}) AS i CREATE (:A {{i: i, version: 0}})")
         self.pass_time(0.6)
 
-    def threads(self, is_alive, cores=2):
-        return PartThreads(cores, lambda *_: _OneAtATime(self, is_alive))
+    def part_threads(self, is_alive):
+        return PartThreads(2, lambda *_: _OneAtATime(self, is_alive))
 
     def further_surroundings(self, server):
-        threads = self.threads(lambda: server.alive)
+        threads = self.part_threads(lambda: server.alive)
         return {**super().further_surroundings(server), "part_threads": threads}
 
     def wait(self, is_ready):
@@ -113,6 +115,12 @@ def cluster(monkeypatch):
     return PartsCluster(monkeypatch)
 
 
+@pytest.fixture
+def always_long(monkeypatch):
+    monkeypatch.setattr(division.Division, "_may_pay", lambda *_: True)
+    monkeypatch.setattr(division._Trial, "judge", lambda *_: None)
+
+
 def _others(cluster, server):
     return {f"server {other}" for other in cluster.servers if other != server.id}
 
@@ -126,9 +134,7 @@ def test_each_server_runs_a_third_of_the_parts(cluster, role):
     assert not cluster.held()
 
 
-def test_other_servers_are_not_asked_without_the_option(cluster, monkeypatch):
-    monkeypatch.setattr("rayft.graph.cypher.division.Division._may_pay", lambda *_: True)
-    monkeypatch.setattr("rayft.graph.cypher.division._Trial.judge", lambda *_: None)
+def test_other_servers_are_not_asked_without_the_option(cluster, always_long):
     assert rows_of(cluster.read(cluster.leader(), READ)) == [[0, TOTAL]] and cluster.steps
     assert not any(server.assembly.parts.helper.parts_count for server in cluster.servers.values())
 
@@ -181,7 +187,7 @@ def test_notes_may_be_lost_and_doubled(cluster, monkeypatch, seed):
     random, deliver = Random(seed), relay.Relay.deliver
     for server in cluster.servers.values():
 
-        def unreliable(note, own=server.assembly.parts.relay):
+        def unreliable(note, own=server.assembly.relay):
             for _ in range(random.choice((0, 1, 1, 1, 1, 1, 2))):
                 deliver(own, note)
 
@@ -229,3 +235,70 @@ def test_a_helper_drops_the_state_of_a_silent_coordinator(cluster, monkeypatch):
     assert rows_of(cluster.read(server, ALL + READ)) == [[0, TOTAL]]
     cluster.pass_time(1.1)
     assert not cluster.held()
+
+
+def _parts_of_readers(cluster):
+    readers = [one for server in cluster.servers.values() for one in cluster.readers(server)]
+    return [one.reader.parts.helper.parts_count for one in readers]
+
+
+def test_the_readers_of_all_servers_take_the_parts_while_others_write(monkeypatch):
+    cluster = PartsCluster(monkeypatch, readers=2)
+    leader = cluster.leader()
+    cluster.meanwhile = lambda step: cluster.send(leader, Autocommit, WRITE)
+    ((_, total),), parts = cluster.profiled(cluster.follower())
+    names = {f"server {server} reader {reader}" for server in (1, 2, 3) for reader in (1, 2)}
+    assert total == TOTAL and set(parts) == names and max(parts.values()) - min(parts.values()) < 3
+
+
+def test_the_parts_of_a_reader_that_dies_run_elsewhere(monkeypatch):
+    cluster = PartsCluster(monkeypatch, size=1, readers=3)
+    server = cluster.leader()
+    victim = cluster.readers(server)[0]
+    cluster.meanwhile = lambda step: step == 5 and victim.kill()
+    rows, parts = cluster.profiled(server)
+    assert rows == [[0, TOTAL]] and 0 < parts["server 1 reader 1"] < 6
+
+
+@pytest.mark.parametrize("read_only", [True, False])
+def test_a_long_read_in_a_reader_is_shared_by_the_readers_of_its_server(
+    monkeypatch, always_long, read_only
+):
+    cluster = PartsCluster(monkeypatch, readers=3)
+    server = cluster.leader()
+    assert cluster.begin(server, read_only=read_only).run(READ) == [[0, TOTAL]]
+    helping = [count > 0 for count in _parts_of_readers(cluster)]
+    own = helping[3 * server.id - 3 : 3 * server.id]
+    assert sum(own) == sum(helping) == 2
+
+
+def test_a_reader_that_is_ahead_takes_no_parts(monkeypatch, always_long):
+    cluster = PartsCluster(monkeypatch, size=1, readers=2)
+    transaction = cluster.begin(cluster.leader(), read_only=True)
+    transaction.run("RETURN 1")
+    cluster.write(WRITE)
+    cluster.pass_time(0.2)
+    assert transaction.run(READ) == [[0, TOTAL]] and _parts_of_readers(cluster) == [0, 0]
+
+
+def test_a_transaction_in_write_mode_is_divided_until_it_writes(cluster):
+    leader = cluster.leader()
+    helpers = [server.assembly.parts.helper for server in cluster.servers.values()]
+    cluster.meanwhile = lambda step: step < 4 and cluster.send(leader, Autocommit, "CREATE (:B)")
+    transaction = cluster.begin(leader)
+    assert transaction.run(ALL + READ) == [[0, TOTAL]]
+    counts = [each.parts_count for each in helpers]
+    assert sum(count > 0 for count in counts) == 2
+    transaction.run(WRITE)
+    assert transaction.run(ALL + READ) == [[1, TOTAL]]
+    assert counts == [each.parts_count for each in helpers]
+
+
+def test_a_read_of_over_a_second_has_all_readers_started(monkeypatch):
+    monkeypatch.setattr(relay, "LONG_SECONDS", 0.1)
+    cluster = PartsCluster(monkeypatch, size=1, readers=None, cores=8)
+    server = cluster.leader()
+    assert len(cluster.readers(server)) == 1
+    assert rows_of(cluster.read(server, ALL + READ)) == [[0, TOTAL]]
+    cluster.pass_time(0.2)
+    assert len(cluster.readers(server)) == sizing.readers_max(8, 1) > 4

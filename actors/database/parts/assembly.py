@@ -1,0 +1,57 @@
+"""Puts together a process's end of the exchange of parts, in a server and in a reader."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+
+from rayft.actors.base import formats
+from rayft.actors.database.execution.runtime import Runtime, Task
+from rayft.actors.database.parts.exchange import Exchange
+from rayft.actors.database.parts.helper import Helper
+from rayft.actors.database.parts.relay import Readers, Relay
+from rayft.actors.database.parts.states import States
+from rayft.actors.database.parts.threads import PartThreads
+from rayft.actors.database.rpc.part_notes import PartNote
+from rayft.actors.database.rpc.peer_messages import SendNote
+from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.replica import Replica
+from rayft.graph.cypher.runtime.budget import SharedMemory
+
+__all__ = ["reader_exchange", "server_exchange"]
+
+
+def server_exchange(
+    runtime: Runtime,
+    threads: PartThreads,
+    replica: Replica,
+    host: Host,
+    memory: Callable[[], SharedMemory],
+    readers: Readers,
+    peers: Callable[[], Collection[int]],
+) -> tuple[Exchange, Relay]:
+    """A server's own end, and its relay. ``peers`` gives the other members that it reaches now."""
+    relay = Relay(
+        host.server_id,
+        lambda note: exchange.receive(note),
+        readers,
+        lambda: peers() if replica.format >= formats.READS_IN_PARTS else (),
+        lambda peer, note: host.post(SendNote(peer, note)),
+        runtime.clock,
+    )
+    states = States(lambda: replica, lambda _: replica.applied_index, runtime.clock)
+    helper = Helper(runtime, threads, states, host.submit, memory, relay.send)
+    exchange: Exchange = Exchange(runtime, threads, helper, relay.send, relay.has_helpers, 0)
+    return exchange, relay
+
+
+def reader_exchange(
+    runtime: Runtime,
+    threads: PartThreads,
+    states: States,
+    in_lane: Callable[[Task], None],
+    memory: Callable[[], SharedMemory],
+    send: Callable[[PartNote], None],
+) -> Exchange:
+    """A reader's end. It helps with one thread, since the other cores have readers, too."""
+    helper = Helper(runtime, threads.one(), states, in_lane, memory, send)
+    return Exchange(runtime, threads, helper, send, lambda is_asked: True, 1)
