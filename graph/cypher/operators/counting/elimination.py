@@ -65,7 +65,7 @@ def counted(network: Network, axes: Axes, room: Room) -> Any:
     kept = [variable for variable, _ in axes]
     with room.scope():
         network.sum_leaves(kept)
-        room.hold(_bytes_to_align(network, room))
+        room.hold(network.size_bytes)
         while True:
             simplify(network, kept, room)
             if network.is_empty:
@@ -86,10 +86,6 @@ def counted(network: Network, axes: Axes, room: Room) -> Any:
                 parts = _divided(network, middle, divided, work_max)
                 return reduce(add, (counted(part, axes, room) for part in parts))
             _multiply(network, middle, room)
-
-
-def _bytes_to_align(network: Network, room: Room) -> int:
-    return network.size_bytes if room.has(network.size_bytes) else network.aligned_bytes
 
 
 def pair_bounds(network: Network, one: int, other: int) -> Floats:

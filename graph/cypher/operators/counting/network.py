@@ -38,20 +38,6 @@ class Network:
         twice = [pairs.size_bytes for links in self.links.values() for pairs in links.values()]
         return sum(twice) // 2
 
-    @property
-    def aligned_bytes(self) -> int:
-        """An upper bound of ``size_bytes`` after ``align``, which takes a pass over each factor."""
-        total = 0
-        for one, links in self.links.items():
-            for other in [other for other in links if one < other]:
-                ways = (
-                    (self.weights[one], links[other]),
-                    (self.weights[other], links[other].flipped),
-                )
-                total += min([Weights(w.nodes).dense(p.sources) @ p.degrees for w, p in ways])
-                total += sum([min(len(w.nodes), len(p.sources)) for w, p in ways])
-        return 12 * int(total)
-
     def add(self, variable: int, weights: Weights) -> None:
         self.weights[variable], self.links[variable] = weights, {}
 
