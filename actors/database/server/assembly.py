@@ -178,7 +178,7 @@ class Assembly(Keeper):
         # Writes go first, so that the followers and the disk work beside the small statements.
         self._steps: Sequence[tuple[Lane, Finish]] = (
             (mailbox.requests, self._dispatch),
-            (mailbox.machine, self.machine_thread.turn),
+            (mailbox.machine, self.machine.turn),
             (mailbox.log, self.log_thread.sync),
             (mailbox.statements, self.executor.scheduler.flush),
         )

@@ -272,7 +272,6 @@ class MachineThread:
         self._applied_at = clock()
         self._run: deque[Entry] = deque()  # the loop appends, and a task of the lane removes
         self._run_bytes = 0
-        self._long_seconds = 0.0  # of long writes, which are counted as work already
         self.is_short = False  # of memory: checkpoints come sooner, and do not pause
         self.saved_count = 0
         self.may_have_followers = True  # so the log keeps some entries behind a snapshot
@@ -301,24 +300,17 @@ class MachineThread:
     def _apply(self, run: deque[Entry]) -> None:
         """Apply entries; singly while a snapshot waits for the end of a large transaction."""
         entries, done = [run.popleft() for _ in range(len(run))], 0
+        writer = self.machine.writer  # a leader has done the work of an entry beforehand
         while done < len(entries):
             some = entries[done : done + 1] if self._awaits_whole else entries[done:]
             started, done = self._thread_time(), done + len(some)
             self.machine.apply(some)
             self._applied_at = self._clock()
-            self._compaction.work_seconds += self._thread_time() - started
+            self._compaction.work_seconds += self._thread_time() - started + writer.work_seconds
+            writer.work_seconds = 0.0
             self._compaction.applied(some)
             self.upkeep.applied(some)
             self._maybe_save()
-
-    def turn(self) -> float:
-        """Let the state machine execute the waiting writes, and count their time."""
-        replica = self.machine.replica
-        started, version = self._thread_time(), replica.version
-        wait = self.machine.turn()
-        if replica.version != version:
-            self._compaction.work_seconds += self._thread_time() - started
-        return wait
 
     def role_changed(self, state: SoftState) -> None:
         self._run = deque()  # later entries must not overtake this task
@@ -369,12 +361,7 @@ class MachineThread:
 
         Call this in the state machine's thread.
         """
-        compaction, long_seconds = (
-            self._compaction,
-            self.machine.writer.long_writes.processor_seconds,
-        )
-        compaction.work_seconds += long_seconds - self._long_seconds
-        self._long_seconds = long_seconds
+        compaction = self._compaction
         is_idle = self._clock() - self._applied_at >= IDLE_SECONDS
         compaction.is_in_burst &= not is_idle
         if compaction.incremental and not self._saving:

@@ -68,23 +68,23 @@ class CommandQueue:
         self._branching = Branching(replica, executor, writer, host, states, self._resume)
         self._past = PastCommands(replica, executor, writer, states, self._resume)
         # Each with what a query thread has worked out for it, or None.
-        self._waiting: deque[tuple[RequestContext, object]] = deque()
+        self.waiting: deque[tuple[RequestContext, object]] = deque()
         self._proposed = 0  # the version that the last command has made
 
     def submit(self, context: RequestContext) -> None:
-        if len(self._waiting) >= WAITING_MAX:
+        if len(self.waiting) >= WAITING_MAX:
             self._executor.reply(context, context.reply(Status.OVERLOADED))
         else:
-            self._waiting.append((context, None))
+            self.waiting.append((context, None))
 
     def _resume(self, context: RequestContext, prepared: object) -> None:
-        self._waiting.appendleft((context, prepared))
+        self.waiting.appendleft((context, prepared))
 
     def turn(self) -> None:
         """Execute or refuse the commands that need not wait any longer."""
         replica, executor = self._replica, self._executor
-        while self._waiting:
-            context, prepared = self._waiting.popleft()
+        while self.waiting:
+            context, prepared = self.waiting.popleft()
             if not replica.leads_in(context.request.term):
                 executor.reply(context, context.reply(Status.NOT_LEADER, replica.soft_state.term))
             elif context.deadline < executor.runtime.clock():

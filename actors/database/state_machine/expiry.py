@@ -157,7 +157,7 @@ class Expiry:
         self._long_writes = long_writes
         self._clock = executor.runtime.clock
         self._waiting: dict[Database, _ExpiryRun] = {}  # in the order of their turns
-        self._writing: dict[Database, tuple[float, Then]] = {}  # with the time of the start
+        self.writing: dict[Database, tuple[float, Then]] = {}  # with the time of the start
         self._ended: dict[Database, _Ended] = {}
         self._nodes_deleted = self._relationships_deleted = self._failures = 0
 
@@ -167,7 +167,7 @@ class Expiry:
             ("ttl_nodes_deleted", self._nodes_deleted),
             ("ttl_relationships_deleted", self._relationships_deleted),
             ("ttl_failures", self._failures),
-            ("ttl_databases_expiring", len(self._waiting) + len(self._writing)),
+            ("ttl_databases_expiring", len(self._waiting) + len(self.writing)),
         ]
 
     def sweep(self, now: float) -> None:
@@ -182,14 +182,14 @@ class Expiry:
             if database is not None and record.ttl_runs is not None:
                 moment = ttl.last_run(*record.ttl_runs, time_of_day)
                 last = self._ended[database] = ended.get(database) or _Ended()
-                is_running = database in self._writing or database in self._waiting
+                is_running = database in self.writing or database in self._waiting
                 if not is_running and (run := last.next_run(database, moment, now)):
                     self._waiting[database] = run
         self._go_on()
 
     def turn(self) -> None:
         """Abort the transactions that STOP TTL has overtaken. Call it before the writer's turn."""
-        for database, (_, then) in self._writing.items():
+        for database, (_, then) in self.writing.items():
             if _has_stopped(database):
                 self._own_writes.terminate(then)
 
@@ -197,7 +197,7 @@ class Expiry:
         """Start the next database's transaction, unless one was started a moment ago."""
         for database in list(islice(self._waiting, LOOKS_MAX)):
             since = self._clock() - PATIENCE_SECONDS
-            if any(started > since for started, _ in self._writing.values()):
+            if any(started > since for started, _ in self.writing.values()):
                 return
             run = self._waiting.pop(database)
             try:
@@ -230,7 +230,7 @@ class Expiry:
         request = Begin(statement=Statement(query), metadata=_METADATA)
         parameters = {"ids": batch.ids, "ms": run.moment * 1_000, "limit": ATTACHED_MAX}
         then = partial(self._written, database, run, batch)
-        self._writing[database] = self._clock(), then
+        self.writing[database] = self._clock(), then
         self._own_writes.start(database, request, parameters, then)
 
     def _written(
@@ -240,7 +240,7 @@ class Expiry:
         batch: _Batch,
         outcome: Result | GraphError | None,
     ) -> None:
-        del self._writing[database]
+        del self.writing[database]
         if outcome is None:  # the next sweep begins anew, if this server still leads
             return
         if isinstance(outcome, Result):

@@ -39,6 +39,7 @@ from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit.staging import StagedBytes
 from rayft.actors.database.state_machine.gathered import Gathered, apply_logged
 from rayft.actors.database.state_machine.log_commands import (
+    NOBODY,
     BranchMerged,
     ClusterNamed,
     Command,
@@ -334,31 +335,26 @@ class Replica:
             self.databases.restored_count += 1
             self._begin_past(command.database)  # the ids of the backup mean other things
             if command.branches is not None:
-                self._restore_branches(self._numbered(command.database), command.branches, index)
+                self._restore_branches(self._numbered(command.database), command.branches)
             self.restore_parts.clear()
-            self.outcomes.record([command.transaction], index)
         elif isinstance(command, StandbyReported):
             self.standby = with_report(self.standby, command.report, self.databases.directory)
-            self.outcomes.record([command.transaction], index)
         elif isinstance(command, FunctionChanged):
             others = {n: r for n, r in self.functions.items() if n != command.name}
             added = {command.name: command.registration} if command.registration else {}
             self.functions = {**others, **added}
-            self.outcomes.record([command.transaction], index)
         elif isinstance(command, UsersChanged):
             self.users = self.users.changed(command.change, index)
-            self.outcomes.record([command.transaction], index)
         elif isinstance(command, LanguageChanged):
             record = structs.replace(self._numbered(0).record, language=command.version)
             self.databases.change(DirectoryChange((record,)))
-            self.outcomes.record([command.transaction], index)
         elif isinstance(command, DatabasesChanged):
-            self._change_databases(command, index)
+            self._change_databases(command.change)
         elif isinstance(command, BranchMerged):
             if command.write_sets and not ours:
                 self._apply_write_sets(self._numbered(command.parent), command.write_sets)
             self._record(command.write_sets, repeat(command.parent), ours=ours)
-            self._change_databases(command.renewal, index)
+            self._change_databases(command.renewal.change)
         elif isinstance(command, PastChanged):
             self._change_pasts(command, index, ours=ours)
         elif isinstance(command, RestoreDropped):
@@ -372,9 +368,12 @@ class Replica:
             self._raise_format(command.format)
         elif isinstance(command, (DigestAsked, DigestAgreed)):
             self.check = command
+        asked = command.renewal if isinstance(command, BranchMerged) else command
+        if (who := getattr(asked, "transaction", NOBODY)) != NOBODY:
+            self.outcomes.record([who], index)
 
-    def _restore_branches(self, parent: Database, branches: RestoredBranches, index: int) -> None:
-        self._change_databases(DatabasesChanged(branches.change, log_commands.NOBODY), index)
+    def _restore_branches(self, parent: Database, branches: RestoredBranches) -> None:
+        self._change_databases(branches.change)
         pairs = zip(branches.tops[::2], branches.tops[1::2], strict=True)
         for record, tops in zip(branches.change.stored, pairs, strict=True):
             if (branch := self.databases.get(record.number)) is None:
@@ -396,8 +395,7 @@ class Replica:
         dropped = tuple(number for number in change.dropped if self.databases.get(number))
         return structs.replace(change, stored=stored, dropped=dropped)
 
-    def _change_databases(self, command: DatabasesChanged, index: int) -> None:
-        change = command.change
+    def _change_databases(self, change: DirectoryChange) -> None:
         if not self.has_branches:
             change = self._without_missing_branches(change)
         for number in change.dropped:
@@ -416,8 +414,6 @@ class Replica:
         for record in change.stored:
             if bool(record.past_seconds) != (self.pasts.get(record.number) is not None):
                 self._begin_past(record.number)
-        if command.transaction.gateway:  # otherwise branches have expired
-            self.outcomes.record([command.transaction], index)
 
     def _begin_past(self, number: int) -> None:
         """Erase a database's past. If it keeps one, that begins with its committed graph."""
@@ -460,8 +456,6 @@ class Replica:
                 past.retain(
                     index, self._time_ms, database.view(), with_triggers=self.past_has_triggers
                 )
-        if command.transaction.gateway:  # otherwise their time is over
-            self.outcomes.record([command.transaction], index)
 
     def _raise_format(self, format: int) -> None:
         if format > self.newest_format:

@@ -274,10 +274,13 @@ class StateMachine:
 
         Returns the seconds after which to call it again, or 0 if that is not needed.
         """
-        self._restorer.turn()
-        self.commands.turn()
-        if self.starts_own_writes:
+        if self._restorer.loaded:
+            self._restorer.turn()
+        if self.commands.waiting:
+            self.commands.turn()
+        if self.expiry.writing:
             self.expiry.turn()
+        if self.replica.databases.backlogged and self.starts_own_writes:
             self._backlogs.turn()
         return self.writer.turn()
 

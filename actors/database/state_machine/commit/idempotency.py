@@ -12,7 +12,7 @@ from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.results import reply_without_rows
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Begin, Settle
-from rayft.actors.database.state_machine.commit.entry import DraftEntry, done
+from rayft.actors.database.state_machine.commit.entry import done
 from rayft.actors.database.state_machine.commit.pipeline import Pipeline
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.errors import GraphError
@@ -24,15 +24,13 @@ __all__ = ["NEVER", "is_repeated", "settle"]
 NEVER = "Neo.ClientError.Transaction.TransactionMarkedAsFailed"
 
 
-def is_repeated(
-    context: RequestContext, key: bytes, replica: Replica, entry: DraftEntry, pipeline: Pipeline
-) -> bool:
+def is_repeated(context: RequestContext, key: bytes, replica: Replica, pipeline: Pipeline) -> bool:
     """Answer a transaction whose idempotency key is used already, and return whether it is.
 
     Raises ``GraphError`` if the key was declared "not committed".
     """
     scoped = context.database.scoped(key)
-    committed = _outcome(scoped, replica, entry, pipeline)
+    committed = _outcome(scoped, replica, pipeline)
     if committed is None:
         return False
     if not committed:
@@ -46,33 +44,31 @@ def is_repeated(
     if type(context.request) is Begin:
         reply = partial(reply_without_rows, context, repeated=True)
     if (found := replica.outcomes.names.find(scoped)) is not None:
-        entry.at_once.append((context, reply(found[0])))
+        pipeline.entry.at_once.append((context, reply(found[0])))
     else:  # the first one is on its way, and this one is done when that one is
-        entry.succeed((context, reply), repeated=True)
+        pipeline.entry.succeed((context, reply), repeated=True)
     return True
 
 
-def settle(
-    context: RequestContext, replica: Replica, entry: DraftEntry, pipeline: Pipeline
-) -> None:
+def settle(context: RequestContext, replica: Replica, pipeline: Pipeline) -> None:
     """Answer whether an idempotency key was committed. An unused key is ruled out for good."""
     request = context.request_as(Settle)
     key, table = context.database.scoped(request.idempotency_key), replica.outcomes.names
     if (found := table.find(key)) is not None:
         status = Status.DONE if found[1] else Status.ABSENT
-        entry.at_once.append((context, context.reply(status, found[0])))
+        pipeline.entry.at_once.append((context, context.reply(status, found[0])))
         return
-    committed = _outcome(key, replica, entry, pipeline)
+    committed = _outcome(key, replica, pipeline)
     if committed is None and table.may_be_forgotten(request.since):
-        entry.at_once.append((context, context.reply(Status.FORGOTTEN)))
+        pipeline.entry.at_once.append((context, context.reply(Status.FORGOTTEN)))
         return
     if committed is None:
-        entry.keys[key] = False
-    entry.answers.append(done(context, Status.DONE if committed else Status.ABSENT))
+        pipeline.entry.keys[key] = False
+    pipeline.entry.answers.append(done(context, Status.DONE if committed else Status.ABSENT))
 
 
-def _outcome(key: bytes, replica: Replica, entry: DraftEntry, pipeline: Pipeline) -> bool | None:
-    if key in entry.keys:
+def _outcome(key: bytes, replica: Replica, pipeline: Pipeline) -> bool | None:
+    if key in pipeline.entry.keys:
         pipeline.newest()  # a write can be withdrawn until it is applied
     outcome = replica.key_outcome(key)
-    return entry.keys.get(key) if outcome is None else outcome
+    return pipeline.entry.keys.get(key) if outcome is None else outcome

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass, field
 from functools import partial
 from itertools import groupby
 
@@ -21,11 +20,10 @@ from rayft.actors.database.execution.scheduler import Overran, Trial
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Settle
 from rayft.actors.database.state_machine.commit.cdc import check_not_following, write_sets_of
-from rayft.actors.database.state_machine.commit.entry import DraftEntry, done
+from rayft.actors.database.state_machine.commit.entry import done
 from rayft.actors.database.state_machine.commit.idempotency import is_repeated, settle
 from rayft.actors.database.state_machine.commit.long_writes import (
     LongWrite,
-    LongWrites,
     moves_to_head,
 )
 from rayft.actors.database.state_machine.commit.pipeline import Held, Locked, Pipeline
@@ -52,19 +50,21 @@ SCHEMA_ATTEMPTS_MAX = 3
 COMMIT_REFRESHES_MAX = 3
 
 
-@dataclass(slots=True)
 class Intake:
     """Takes one batch's requests to one database. ``resubmit`` queues a request that has waited."""
 
-    pipeline: Pipeline
-    entry: DraftEntry
-    replica: Replica
-    executor: Executor
-    long_writes: LongWrites
-    resubmit: Callable[[RequestContext], None]
-    _statements: list[RequestContext] = field(default_factory=list)  # autocommit, yet to be run
-    _locked: dict[RequestContext, KeySet] = field(default_factory=dict)
-    _backlogs_end: float = 0.0  # from then on, each trigger of this batch gets only one run
+    def __init__(
+        self,
+        pipeline: Pipeline,
+        replica: Replica,
+        executor: Executor,
+        resubmit: Callable[[RequestContext], None],
+    ) -> None:
+        self.pipeline, self.entry, self.long_writes = pipeline, pipeline.entry, pipeline.long_writes
+        self.replica, self.executor, self.resubmit = replica, executor, resubmit
+        self._statements: list[RequestContext] = []  # autocommit, yet to be run
+        self._locked: dict[RequestContext, KeySet] = {}
+        self._backlogs_end = 0.0  # from then on, each trigger of this batch gets only one run
 
     def take(self, contexts: list[RequestContext], finished: LongWrite | None) -> None:
         """Execute requests in their order. One of them may have ``finished`` as a long write."""
@@ -94,14 +94,14 @@ class Intake:
         ):
             self._run_statements()  # what comes now may depend on their outcome
         if type(request) is Settle:  # it is answered on a full disk, too, since it is small
-            settle(context, self.replica, self.entry, self.pipeline)
+            settle(context, self.replica, self.pipeline)
             return
         if type(request) is ChangeLog:
             self._change_log(context)
             return
         assert transaction is not None, "all other writes belong to one"
         transaction.check_not_aborted()
-        if key and is_repeated(context, key, self.replica, self.entry, self.pipeline):
+        if key and is_repeated(context, key, self.replica, self.pipeline):
             return
         base = self.pipeline.base
         is_refused = base.changes.following or not database.takes_writes

@@ -69,6 +69,7 @@ class Attempt:
     has_had_turn: bool = False  # in the writer, after it has finished
     error: Exception | None = None
     write: Write = field(default_factory=lambda: Write(None))
+    seconds: float = 0.0  # of the processor, if it has run without an error
     work: float = 0.0  # of applying the write set
     fork: WriteFork | None = None
     disturbs: dict[Attempt, bool] = field(default_factory=dict)  # those of older long writes
@@ -133,7 +134,6 @@ class LongWrites:
         self.runner = runner
         self.writes: list[LongWrite] = []  # the oldest first
         self.held: list[RequestContext] = []
-        self.processor_seconds = 0.0  # of all that have run without an error
         self._was_long: dict[object, int] = {}  # by database and plan: the size of its request
 
     # ----------------------------------------------------------------- which writes are long
@@ -156,20 +156,21 @@ class LongWrites:
             return False
         if recording.serializable:
             return recording.only_gds_writes and not work.write_set.empty
-        if work.write_set.entity_changes is not None and not work.write_set.projections:
-            return len(work.write_set.steps) > limits.LONG_WRITE_ROWS_MIN
-        if work.write_set.has_schema:
-            return _is_large(transaction.database)
-        if work.write_set.projections or is_blind(work.write_set):
+        write_set = work.write_set
+        if write_set.projections:
             return True
-        return work.write_set.rows > limits.LONG_WRITE_ROWS_MIN
+        if write_set.entity_changes is not None:
+            return len(write_set.steps) > limits.LONG_WRITE_ROWS_MIN
+        if write_set.has_schema:
+            return _is_large(transaction.database)
+        return is_blind(write_set) or write_set.rows > limits.LONG_WRITE_ROWS_MIN
 
     def of(self, database: Database) -> list[LongWrite]:
         """The long writes of one database. Those of different databases never meet."""
         return [write for write in self.writes if write.context.database is database]
 
     def add(self, context: RequestContext, attempts: int = 0) -> None:
-        """Queue a statement or a COMMIT as a long write. None of it may be on the head."""
+        """Queue a statement or a COMMIT as a long write. Nothing of it has been entered."""
         transaction = context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.on(Event.WAIT)
@@ -191,13 +192,13 @@ class LongWrites:
         return any(write.is_disturbed_by(write_set) for write in self.of(database))
 
     def hold(self, context: RequestContext) -> None:
-        """Hold back a write that is not on the head yet, until a long write has ended."""
+        """Hold back a write that is not entered yet, until a long write has ended."""
         if context.transaction is not None:
             context.transaction.on(Event.WAIT)
         self.held.append(context)
 
     def note(self, database: Database, write_set: WriteSet, size: int) -> None:
-        """Record a write set that was applied to the head, for the forks to catch up with."""
+        """Record a write set that was entered, for the forks to catch up with."""
         for write in self.of(database):
             attempt = write.attempt
             if attempt is None:
@@ -286,7 +287,7 @@ class LongWrites:
     def _finished(self, context: RequestContext, attempt: Attempt, seconds: float) -> None:
         attempt.finished = True
         if attempt.error is None:
-            self.processor_seconds += seconds
+            attempt.seconds = seconds
             self._remember(context, seconds)
 
     # ----------------------------------------------------------------- ending

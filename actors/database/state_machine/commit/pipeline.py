@@ -15,8 +15,6 @@ code that followers use. Any other write comes with a fork that has it, or gets 
 
 from __future__ import annotations
 
-from typing import cast
-
 from rayft.actors.base import formats, limits
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
@@ -79,11 +77,11 @@ class Pipeline:
         self.base = database.head
         self._unapplied: list[RequestContext] = []  # the authors of the last ``entered``
         self._claimed: set[bytes] = set()  # the unique keys that the unapplied writes take
-        self._entry = entry
+        self.entry = entry
         self._format = format
         self._changes = changes
         self._room = room
-        self._long_writes = long_writes
+        self.long_writes = long_writes
 
     def newest(self) -> Root:
         """The graph with all entered writes. It must not be changed, and lasts until the next."""
@@ -104,7 +102,7 @@ class Pipeline:
         """
         entered, last = self.entered, self.entered[-len(authors) :]
         del entered[-len(authors) :]
-        self._long_writes.restart(self.database)  # they have noted all of them
+        self.long_writes.restart(self.database)  # they have noted all of them
         try:
             apply_logged(base := self.database.head.fork(), entered)
         except Exception as error:
@@ -113,7 +111,7 @@ class Pipeline:
             try:
                 apply_logged(fork := base.fork(), [encoded])
             except Exception as error:
-                self._entry.withdraw(author, error)
+                self.entry.withdraw(author, error)
             else:
                 base = fork
                 entered.append(encoded)
@@ -127,7 +125,7 @@ class Pipeline:
         """Enter a write, or raise ``GraphError``, or what says to wait, and change nothing."""
         if not write.parts:
             return
-        database, long_writes = self.database, self._long_writes
+        database, long_writes = self.database, self.long_writes
         if write.snapshot is not None:
             self.check_conflicts(write)
         if long_writes.writes and write.waits_for_long_writes:
@@ -147,7 +145,8 @@ class Pipeline:
             if long_writes.writes:
                 long_writes.note(database, part.write_set, len(part.encoded))
         if root is None:
-            self._unapplied.append(cast(RequestContext, write.author))
+            assert write.author is not None, "only transactions wait"
+            self._unapplied.append(write.author)
             self._claimed.update(*claims)
         else:
             self.base = root
@@ -166,7 +165,7 @@ class Pipeline:
 
     def _check_long_writes(self, write: Write) -> None:
         for part in write.parts:
-            if self._long_writes.are_disturbed_by(self.database, part.write_set):
+            if self.long_writes.are_disturbed_by(self.database, part.write_set):
                 raise Held
 
     def _surely_fits(self, write: Write) -> bool:

@@ -1,4 +1,4 @@
-"""The leader's writes: executed on the head in batches, proposed, and answered when committed.
+"""The leader's writes: executed in batches, proposed, and answered when committed.
 
 COMMITs and autocommit writes wait in one queue. Whenever no batch is under way, all that wait are
 executed in their order and proposed as one log entry. So batches grow with the load: one entry, one
@@ -70,6 +70,7 @@ class Writer:
         self._mutex = threading.Lock()
         self.waiting: deque[RequestContext] = deque()
         self.waiting_bytes = 0
+        self.work_seconds = 0.0  # of the processor, since whoever plans checkpoints has taken them
         self.firer = Firer(executor, lambda: replica.format)
         self.long_writes = LongWrites(executor, host.submit, Runner(executor, self.firer))
         self._released = 0  # so many at the front of ``waiting`` were held by a long write
@@ -111,7 +112,8 @@ class Writer:
                 self.waiting.insert(self._ahead if overtakes else len(self.waiting), context)
                 self._ahead += overtakes
                 self.waiting_bytes = size
-        self._refuse(refused, Status.OVERLOADED)
+        if refused:
+            self._refuse(refused, Status.OVERLOADED)
         self._host.submit(lambda: None)
 
     def _resubmit(self, context: RequestContext) -> None:
@@ -128,7 +130,7 @@ class Writer:
         """
         while self._after and not self._replica.is_pending(self._after[0][0]):
             self._after.popleft()[1]()
-        if self._replica.soft_state.role is not Role.LEADER:
+        if self.waiting and self._replica.soft_state.role is not Role.LEADER:
             self._refuse(self._take(lambda _: True), Status.NOT_LEADER)
         long_writes, delay = self.long_writes, 0.0
         while True:
@@ -238,8 +240,6 @@ class Writer:
             self._refuse(self._take(lambda context: context.deadline < now), Status.NOT_LEADER)
 
     def _take(self, chosen: Callable[[RequestContext], bool]) -> list[RequestContext]:
-        if not self.waiting:
-            return []
         with self._mutex:
             taken = list(filter(chosen, self.waiting))
             self.waiting = deque(context for context in self.waiting if not chosen(context))
@@ -254,7 +254,8 @@ class Writer:
     # ----------------------------------------------------------------- executing
 
     def _execute(self, contexts: list[RequestContext], finished: LongWrite | None = None) -> None:
-        batch = DraftEntry()
+        batch, thread_time = DraftEntry(), self._executor.runtime.thread_time
+        started = thread_time() - (0.0 if finished is None else finished.finished.seconds)
         everything = contexts if finished is None else [finished.context, *contexts]
         for database, group in self._by_database(everything, batch).items():
             try:
@@ -263,17 +264,17 @@ class Writer:
                 batch.at_once += [(context, failure(context.request, error)) for context in group]
                 continue
             pipeline = self._pipeline(database, batch)
-            Intake(
-                pipeline, batch, self._replica, self._executor, self.long_writes, self._resubmit
-            ).take(group, finished)
+            Intake(pipeline, self._replica, self._executor, self._resubmit).take(group, finished)
         if batch.answers:
             written = [database for database in batch.written if not database.dropped]
             self.propose(batch.encode(self._staging), batch.answers, batch, written)
+            self.work_seconds += thread_time() - started
             if finished is None:
                 self._others_at = self._clock()
         if finished is not None and finished.attempt is self._staging.attempt:
             self._staging.end()
-        self._executor.reply_all(batch.at_once)
+        if batch.at_once:
+            self._executor.reply_all(batch.at_once)
         for task in batch.afterwards:
             task()
 

@@ -120,12 +120,12 @@ class Restorer:
         self._clock = executor.runtime.clock
         self._steps = StateSteps(replica, executor, writer)
         self._upload: _Upload | None = None
-        self._loaded: list[Callable[[], None]] = []  # ends of restores that wait for their turn
+        self.loaded: list[Callable[[], None]] = []  # ends of restores that wait for their turn
 
     def turn(self) -> None:
         """End a restore whose backup is loaded, unless its database may be dropped just now."""
-        while self._loaded and not self._writer.changes_directory:
-            self._loaded.pop(0)()
+        while self.loaded and not self._writer.changes_directory:
+            self.loaded.pop(0)()
 
     def sweep(self, now: float) -> None:
         """Cancel a restore whose client has been idle for too long."""
@@ -280,7 +280,7 @@ class Restorer:
                 found: Root | Exception = gathered.graph(check)
             except Exception as error:
                 found = error
-            self._loaded.append(partial(self._exchange, context, upload, found))
+            self.loaded.append(partial(self._exchange, context, upload, found))
             self._host.submit(self.turn)
 
         self._executor.runtime.run_reads(load)
