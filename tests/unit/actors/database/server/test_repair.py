@@ -311,7 +311,7 @@ def test_a_server_starts_after_the_base_of_a_restored_branch_was_damaged() -> No
     branch = replica.databases.named("one@b")
     replica.restore_parts.branch = lambda top, _: Root() if top else raise_damage()
     restored = RestoredBranches(change=DirectoryChange((branch.record,)), tops=(b"", b"good"))
-    replica._restore_branches(branch.parent, restored, replica.applied_index)
+    replica._restore_branches(branch.parent, restored)
     server.assembly.snapshots.write(*replica.capture())
     assert server.start().machine.replica.databases.suspended == {branch.record.number}
 

@@ -12,11 +12,13 @@ from rayft.actors.base import limits
 from rayft.actors.database.databases import changes
 from rayft.actors.database.execution.isolation.locks import WriteLocks
 from rayft.actors.database.rpc.requests import Begin, ChangeLog, Commit, Request
+from rayft.actors.database.state_machine import log_commands
 from rayft.actors.database.state_machine.commit import intake
 from rayft.actors.database.state_machine.commit.pipeline import Pipeline
 from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.storage.damage import UnderRepair
 from rayft.graph.cypher.codegen import ALWAYS
+from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.entity_changes import NewNode
 from rayft.graph.storage.store import Root
@@ -174,7 +176,29 @@ def test_a_write_is_judged_after_those_that_are_not_applied_yet(
     assert check_integrity(bench.leader.machine.replica.databases.named("one").head).valid
 
 
-@pytest.mark.parametrize("copies", [1, 3])
+@pytest.mark.parametrize(
+    ("count", "restricted", "write_sets"), [(7, None, 7), (8, None, 1), (17, 8, 3)]
+)
+def test_statements_with_one_plan_share_a_run_unless_restricted(
+    monkeypatch, count: int, restricted: int | None, write_sets: int
+) -> None:
+    bench = Branches()
+    writes = [
+        bench.request(Autocommit, f"CREATE ({{i: {i}}})", database="one") for i in range(count)
+    ]
+    rights = restrictions_of(privileges("ALL") | privileges("TRAVERSE", labels=["X"], denied=True))
+    limited = restricted and writes[restricted]
+    monkeypatch.setattr(
+        bench.leader.executor, "restrictions", lambda t: rights if t.request is limited else None
+    )
+    bench.submit(*writes)
+    bench.leader.machine.turn()
+    (pending,) = bench.leader.machine.replica.pending
+    assert len(pending.ids) == count
+    assert len(log_commands.decode(pending.payload).write_sets) == write_sets
+
+
+@pytest.mark.parametrize("copies", [1, 3, 9])
 def test_statements_that_fail_half_way_leave_nothing(copies: int) -> None:
     bench = Branches()
     query = "CREATE (:Half) WITH 1 AS one MATCH (h:Half) WITH count(h) AS n RETURN 1 / (n - n)"

@@ -8,10 +8,13 @@ from neo4j.exceptions import ClientError
 
 from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
+from rayft.actors.database.databases import quota
 from rayft.actors.database.rpc import requests
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
+from rayft.graph.branches.own_size import measured_bytes
+from rayft.graph.cypher.codegen import ALWAYS
 from tests.unit.actors.database.state_machine.test_branches import Branches
 from tests.unit.actors.database.state_machine.test_many_databases import code, values
 
@@ -107,6 +110,23 @@ def test_small_writes_reach_the_limit_and_a_deletion_makes_room(bench: Branches)
     written = 200 + [code(bench.query("one", texts(1, n))) for n in range(40)].index("LimitReached")
     assert 0.95 < written * 1_180 / LIMIT < 1.02
     bench.do("one", "MATCH (n) WITH n LIMIT 5 DELETE n", texts(1, "again"))
+
+
+def test_small_writes_do_not_visit_all_columns(bench: Branches, monkeypatch) -> None:
+    bench.change(c.AlterDatabase("one", memory_bytes_max=2**26))
+    bench.do("one", "CREATE (:P {v: 0})")
+    monkeypatch.delattr(quota, "shared_bytes")
+    bench.do("one", *(f"CREATE (:P {{v: {v}}})" for v in range(20)))
+
+
+@pytest.mark.parametrize("text", ["CREATE (:P {v: $v})", "MATCH (n:P) SET n.v = n.v + $v"])
+def test_writes_on_overlays_end_at_the_limit(bench: Branches, text: str) -> None:
+    bench.change(c.AlterDatabase("one", memory_bytes_max=100_000))
+    bench.leader.engine.code_generation = ALWAYS
+    bench.do("one", "CREATE (:P {v: ''})", "UNWIND range(1, 6000) AS i CREATE ()")
+    writes = (text.replace("$v", f"'{v:040}'") for v in range(200))
+    assert "LimitReached" in (code(bench.query("one", write)) for write in writes)
+    assert measured_bytes(bench.leader.machine.replica.databases.named("one").head) <= 101_000
 
 
 def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:

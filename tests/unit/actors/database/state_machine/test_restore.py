@@ -465,7 +465,7 @@ def test_a_file_in_parts_of_any_size() -> None:
 
 
 def test_a_spool_refuses_a_log_that_makes_no_sense() -> None:
-    restore_parts = RestoreParts()
+    restore_parts = RestoreParts(lambda *_: None)
     restore_parts.add(RestorePart(CLUSTER, 0, memoryview(b"abc")))
     for part in (
         RestorePart(CLUSTER, 2, memoryview(b"x")),
