@@ -3,8 +3,8 @@
 A plain class that knows nothing of who feeds it: log entries come in, one at a time and in order;
 roots come out. One thread owns it.
 
-Each graph is in a ``Database``. On the leader, a batch of writes is executed on the heads of its
-databases, proposed, and becomes a *speculation*: their roots after the batch, waiting for its
+Each graph is in a ``Database``. On the leader, a batch of writes gives its databases new heads, is
+proposed, and becomes a *speculation*: their roots after the batch, waiting for its
 entry. When the entry comes back committed, those roots are the new views, and nothing is applied
 twice. When leadership is lost the speculations are dropped and the heads go back to the views. If
 some of their entries are committed after all, they arrive through the log like anybody else's.

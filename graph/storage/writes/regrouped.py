@@ -1,6 +1,6 @@
 """Many changes of single entities are regrouped into a few operations on columns.
 
-A follower applies the small transactions of many log entries as one write set. The leader has
+A server applies the small transactions of its log entries as one write set. The leader has
 checked them, so only their outcome matters. No id is used twice, and an entity is changed only
 between its creation and its deletion. So the outcome is the same in this order: all creations, the
 last value of each cell, the changes of labels, all deletions.

@@ -125,7 +125,7 @@ class StatementWriter:
         return WriteSet(allows_nested=self._budget.nested_properties)
 
     def apply(self, step: WriteSet, counters: Counters | None = None) -> None:
-        """Apply one step to the root. Raises what ``Root.apply`` raises, with nothing changed.
+        """Apply one step to the root. Raises what ``Root.apply`` raises.
 
         ``counters`` are those of an overlay, which may have joined several changes into one.
         """

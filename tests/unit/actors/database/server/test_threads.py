@@ -50,6 +50,7 @@ class FakeMachine:
     def __init__(self) -> None:
         self.replica = Replica()
         self.reading = SimpleNamespace(is_in_use=False)
+        self.writer = SimpleNamespace(work_seconds=0.0)
         self.runs: list[list[int]] = []
         self.puts_off = False
         self.archiving = SimpleNamespace(lost=0)
@@ -107,7 +108,7 @@ class Bench:
         self.events.put((event, list(self.disk.log)))
 
     def turn(self, run_step: Any) -> bool:
-        steps = (self.mailbox.machine, self.machines.turn), (self.mailbox.log, self.logs.sync)
+        steps = (self.mailbox.machine, self.machine.turn), (self.mailbox.log, self.logs.sync)
         now = self.mailbox.clock()
         return all(run_step(lane, end) for lane, end in steps if lane.due <= now and lane.take())
 
