@@ -59,8 +59,10 @@ class Board:
         self._free_at = _RING_AT
 
     def post(self, posting: Posting, entries: Sequence[Entry]) -> None:
-        """Publish newly committed entries, and then the server's state."""
-        memory = self._memory
+        """Publish the server's state, and its newly committed entries."""
+        memory, head = self._memory, _HEAD.pack(*posting)
+        # First, so that no reader can show an entry that another one does not know to exist.
+        memory[:_HEAD_BYTES] = head + _checksum(head)
         for entry in entries:
             size = len(entry.data)
             if size > ENTRY_BYTES_MAX:
@@ -71,8 +73,6 @@ class Board:
             slot = _SLOT.pack(entry.index, entry.term, entry.kind, at, size)
             place = _slot_at(entry.index)
             memory[place : place + _SLOT_BYTES] = slot + _checksum(slot, entry.data)
-        head = _HEAD.pack(*posting)
-        memory[:_HEAD_BYTES] = head + _checksum(head)
 
     def posting(self) -> Posting | None:
         """The server's state; None before the first one, and while it is being written."""

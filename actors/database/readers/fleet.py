@@ -310,7 +310,7 @@ class Fleet:
         if isinstance(message, messages.IndexWanted):
             self._find_read_index(link)
         elif isinstance(message, messages.EntriesWanted):
-            answer = partial(_send_entries, link, message.after)
+            answer = partial(self._send_entries, link, message.after)
             self._machine.host.post(EntriesAsked(message.after, ENTRIES_BYTES_MAX, answer))
         elif isinstance(message, messages.Report):
             self._on_report(link, message)
@@ -353,7 +353,8 @@ class Fleet:
             self._want_views([])
             self._announce()
 
-
-def _send_entries(link: Link, after: int, found: EntriesFound) -> None:
-    entries = None if found.entries is None else list(found.entries)
-    link.send(messages.Entries(after, entries, found.committed))
+    def _send_entries(self, link: Link, after: int, found: EntriesFound) -> None:
+        """Answer in the server loop, whose present step may have committed these entries."""
+        self.post(())
+        entries = None if found.entries is None else list(found.entries)
+        link.send(messages.Entries(after, entries, found.committed))
