@@ -51,7 +51,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             plan = Plan(options.seconds, seed + turn, options.keep)
             for name in nemeses:
                 try:
-                    for report in _runs(name, workloads, plan):
+                    for report in _runs(name, workloads, plan, options.readers):
                         print(report.row(), flush=True)
                         reports.append(report)
                 except Impossible as reason:
@@ -65,11 +65,13 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return status if whole else max(status, FAILED_STATUS)
 
 
-def _runs(name: str, workloads: Sequence[str], plan: Plan) -> Iterator[Report]:
+def _runs(name: str, workloads: Sequence[str], plan: Plan, readers: int) -> Iterator[Report]:
     """The pairs of one nemesis, on one cluster while none fails. Raises ``Impossible``."""
     waiting = list(workloads)
     while waiting:
-        with NEMESES[name].deployment_for() as deployment:
+        deployment = NEMESES[name].deployment_for()
+        deployment.readers = readers or deployment.readers
+        with deployment:
             while waiting:
                 workload = waiting.pop(0)
                 nemesis = NEMESES[name](deployment, new_rng(plan.seed, name, workload))
@@ -103,6 +105,7 @@ def _parsed(arguments: Sequence[str] | None) -> argparse.Namespace:
     parser.add_argument(
         "--hours", type=float, default=0.0, help="begin again until so long is over"
     )
+    parser.add_argument("--readers", type=int, default=0, help="of each server, under all faults")
     parser.add_argument("--seed", type=int, help="of all choices; drawn and printed if not given")
     parser.add_argument(
         "--keep", type=Path, default=Path("nemesis_failures"), help="where failed runs are kept"

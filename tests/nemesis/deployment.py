@@ -53,8 +53,9 @@ _STAMP = re.compile(r'"timestamp": "[^"]*",? ?')  # taken out, so that like line
 class Deployment(ABC):
     """A running cluster that faults are injected into. Call ``start`` inside its ``with``."""
 
-    def __init__(self, **raft: int) -> None:
-        """``raft``: constants that differ from those of raft.json."""
+    def __init__(self, readers: int = 0, **raft: int) -> None:
+        """``readers``: of each server. ``raft``: constants that differ from those of raft.json."""
+        self.readers = readers
         self.raft = raft
         self.members: list[int] = [1, 2, 3]  # the servers that should be there
         self._last_id = max(self.members)
@@ -132,6 +133,18 @@ class Deployment(ABC):
     def pause(self, servers: Collection[int]) -> list[int]:
         """SIGSTOP the servers' processes; their ids."""
         return [p for server in servers if (p := self.pid(server)) and self._signal_pause(p)]
+
+    def harm_reader(self, server: int, *, kills: bool) -> bool:
+        """SIGKILL or SIGSTOP a server's first reader. Whether there was one."""
+        path = self.place.data / f"server_{server}" / "log" / "reader_1.log"
+        started = re.findall(r'"pid": (\d+)', path.read_text()) if path.exists() else []
+        if not started or int(started[-1]) not in self.place.processes():
+            return False
+        is_paused = self._signal_pause(process := int(started[-1]))
+        if is_paused and kills:
+            os.kill(process, signal.SIGKILL)
+            self._paused.remove(process)
+        return is_paused
 
     def _signal_pause(self, process: int) -> bool:
         try:
@@ -252,7 +265,7 @@ class OneCommand(Deployment):
 
     def start(self) -> None:
         files = running.write_configuration(self.place, **self.raft)
-        self._flags = [*files, f"--port={self._port}"]
+        self._flags = [*files, f"--port={self._port}", f"--readers={self.readers}"]
         self.run()
         self.wait_until_whole()
 
@@ -316,6 +329,7 @@ class Hosts(Deployment):
                 f"--server_id={server}",
                 *self._files(),
                 f"--port={BOLT_PORT}",
+                f"--readers={self.readers}",
                 f"--bolt_address={self.network.address(server)}",
                 "--insecure-bolt-without-authentication",
                 f"--durability_directory={self.place.data}",

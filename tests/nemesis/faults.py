@@ -1,4 +1,4 @@
-"""What happens to a cluster while its clients work: eight kinds of faults, each undone in time.
+"""What happens to a cluster while its clients work: nine kinds of faults, each undone in time.
 
 A ``Nemesis`` injects a fault and heals it, again and again, from a thread of its own; what it does
 next is drawn from its own randomness. A fault counts when it was seen to have happened: a process
@@ -14,6 +14,7 @@ isolate-leader    cut the leader off, both ways, or make it deaf, or mute
 slow-link         delay, jitter and loss on some links, or all
 membership        transfer the leadership, add, remove and replace servers
 snapshots         a log compacted every few entries, and servers that have to catch up by snapshot
+readers           SIGKILL or SIGSTOP a reader, mostly the leader's
 ================  ==================================================================================
 """
 
@@ -123,6 +124,23 @@ class Pause(Nemesis):
         stopped = [p for p in self.deployment.pause(victims) if _is_stopped(p)]
         if stopped:
             self.happened.append(f"paused {victims}, leader {leader}")
+
+    def heal(self) -> None:
+        self.deployment.resume()
+
+
+class Readers(Nemesis):
+    name = "readers"
+
+    @classmethod
+    def deployment_for(cls) -> Deployment:
+        return OneCommand(readers=1, **RAFT)
+
+    def inject(self) -> None:
+        deployment, kills = self.deployment, self.rng.random() < 0.5
+        server = self.rng.choice([deployment.leader()] * 3 + deployment.members)
+        if deployment.harm_reader(server, kills=kills):
+            self.happened.append(f"{'killed' if kills else 'paused'} the reader of {server}")
 
     def heal(self) -> None:
         self.deployment.resume()

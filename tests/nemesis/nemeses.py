@@ -9,6 +9,7 @@ from .faults import (
     Nemesis,
     PartitionHalves,
     Pause,
+    Readers,
     SlowLink,
     Snapshots,
 )
@@ -21,6 +22,7 @@ NEMESES: dict[str, type[Nemesis]] = {
         KillAll,
         Pause,
         Snapshots,
+        Readers,
         Membership,
         PartitionHalves,
         IsolateLeader,

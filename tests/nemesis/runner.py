@@ -134,6 +134,8 @@ def _run(
         _harm(nemesis, plan)
         deployment.wait_until_whole(HEAL_SECONDS)
         _wait_for_progress(clients, recorder)
+        if deployment.readers:
+            eventually(lambda: _run_by_readers(deployment), "readers run reads", HEAL_SECONDS)
     report.terms = _term(deployment) - term
     _read_finally(deployment, doors, workload, recorder, report)
     verdict = workload.check(recorder.history)
@@ -171,6 +173,12 @@ def _harm(nemesis: Nemesis, plan: Plan) -> None:
         nemesis.inject()
         time.sleep(nemesis.rng.uniform(*nemesis.harm_seconds))
         nemesis.heal()
+
+
+def _run_by_readers(deployment: Deployment) -> int:
+    with deployment.driver(deployment.members[0]) as driver:
+        items = driver.execute_query("SHOW STORAGE INFO").records
+    return sum(value for _, item, value in items if item == "queries_run_by_readers")
 
 
 def _wait_for_progress(clients: Sequence[Client], recorder: Recorder) -> None:
