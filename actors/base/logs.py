@@ -21,7 +21,7 @@ import traceback
 from collections.abc import Callable
 from datetime import UTC, datetime
 from functools import partial
-from logging.handlers import RotatingFileHandler
+from logging.handlers import RotatingFileHandler, WatchedFileHandler
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -56,13 +56,18 @@ def _rotating_file(path: Path, files_kept: int = LOG_FILES_KEPT) -> RotatingFile
 
 
 def event_file(
-    path: Path, server_id: int, files_kept: int = LOG_FILES_KEPT
+    path: Path, server_id: int, files_kept: int | None = LOG_FILES_KEPT
 ) -> Callable[[dict[str, Any]], None]:
-    """Return a thread-safe function that appends an event to a rotating file as a line of JSON."""
+    """Return a thread-safe function that appends an event to a rotating file as a line of JSON.
+
+    Without ``files_kept``, another process rotates the file, and this one follows.
+    """
+    if files_kept is None:
+        return partial(_append, WatchedFileHandler(path, encoding="utf-8"), server_id)
     return partial(_append, _rotating_file(path, files_kept), server_id)
 
 
-def _append(file: RotatingFileHandler, server_id: int, event: dict[str, Any]) -> None:
+def _append(file: logging.Handler, server_id: int, event: dict[str, Any]) -> None:
     now = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
     fields = {"timestamp": now, "server_id": server_id, **event}
     file.handle(

@@ -53,10 +53,11 @@ bolt_options = flags(
     click.option(
         "--bolt_num_workers",
         metavar="N",
-        default="1",
+        default="auto",
         show_default=True,
-        help="Number of processes that serve one server's Bolt port, for hosts with many "
-        "cores. The limits below hold for each process.",
+        help="Number of processes that serve one server's Bolt port. With auto, there is one for "
+        "four cores, and the first one serves all HTTP and TLS. With a number, all serve "
+        "everything, and the limits below hold for each process.",
     ),
     click.option(
         "--bolt_connections_max",
@@ -125,13 +126,17 @@ def read_bolt_options(
         refuse_flag("--bolt_tls_level", message, f"add {CERT_FLAG} and {KEY_FLAG}")
     connections = read_number("--bolt_connections_max", bolt_connections_max, CONNECTIONS_MAX)
     host, port = _advertised(bolt_advertised_address)
+    dealt = bolt_num_workers == "auto"
     return BoltSettings(
         advertised_host=host,
         advertised_port=port,
         certificate_file=read_path(bolt_cert_file),
         key_file=read_path(bolt_key_file),
         plain=not bolt_cert_file or bolt_tls_level == "optional",
-        processes=read_number("--bolt_num_workers", bolt_num_workers, PROCESSES_MAX),
+        processes=1
+        if dealt
+        else read_number("--bolt_num_workers", bolt_num_workers, PROCESSES_MAX),
+        dealt=dealt,
         connections_max=connections,
         connections_per_address_max=read_number(
             "--bolt_connections_per_address_max", bolt_connections_per_address_max, CONNECTIONS_MAX

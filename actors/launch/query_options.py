@@ -63,7 +63,7 @@ query_options = flags(
         metavar="COUNT",
         default="auto",
         show_default=True,
-        help="Reader processes of each server, which run long reads on further cores. With auto, "
+        help="Reader processes of each server, which run its reads on further cores. With auto, "
         "their number follows the machine's cores and the load; on two cores there is none.",
     ),
     click.option(

@@ -17,6 +17,8 @@ what has been installed meanwhile.
 from __future__ import annotations
 
 import os
+import secrets
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -36,7 +38,9 @@ from rayft.actors.base.errors import (
     explain_disk_error,
 )
 from rayft.actors.base.logs import log
+from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.gateway_actor import GatewayActor
+from rayft.actors.database.readers.sizing import gateways_wanted, usable_cores
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.server_actor import ServerActor
 from rayft.actors.database.server.server_settings import ServerSettings
@@ -130,6 +134,7 @@ class Supervisor:
         members = plan.coordination.members
         # host:rpc_port of each server, as the file says, and then the log.
         self._places = {m.server_id: write_host_port(m.host, m.rpc_port) for m in members}
+        self._bolt_settings: dict[int, BoltSettings] = {}  # by server id
         self._deaths: dict[tuple[str, int, int], int] = {}
         self._pending = 0  # children that are being started again, or ended
         self._search = plan.mode == "one"
@@ -346,7 +351,7 @@ class Supervisor:
             self._pid,
             self._plan.raft.replication_timeout,
             self._plan.queries,
-            self._plan.bolt,
+            self._bolt_of(plan),
             self._plan.transport,
         )
         place = (self._plan.bolt_address, plan.bolt_port, self._advertised(plan))
@@ -355,10 +360,22 @@ class Supervisor:
         self._served.add(server_id)
         self._adopt(plan, Introduction.of(handle, started))
 
+    def _bolt_of(self, plan: ServerPlan) -> BoltSettings:
+        """The settings of a server's gateway. All its processes get the same."""
+        bolt, server_id = self._plan.bolt, plan.member.server_id
+        if bolt.dealt and bolt.plain and sys.platform == "linux":
+            members = self._plan.coordination.members
+            servers = sum(member.host == plan.member.host for member in members)
+            wanted = gateways_wanted(usable_cores(), max(servers, 1), self._plan.queries.readers)
+            bolt = replace(bolt, processes=wanted)
+        if bolt.processes > 1:
+            bolt = replace(bolt, secret=secrets.token_urlsafe(32))
+        return self._bolt_settings.setdefault(server_id, bolt)
+
     def _start_siblings(self, plan: ServerPlan) -> None:
         """Start a gateway's further processes once its first one runs, if any are wanted."""
         if (plan.member.server_id, 0) in self._gateways:
-            for process in range(1, self._plan.bolt.processes):
+            for process in range(1, self._bolt_of(plan).processes):
                 with self._lock:
                     self._pending += 1
                 sibling = replace(plan, process=process)

@@ -5,7 +5,7 @@ One value that goes from the command line (``bolt_options.py``) to every gateway
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from rayft.actors.base import limits
 from rayft.actors.base.formats import appendable
@@ -33,7 +33,8 @@ class BoltSettings:
     key_file: str = ""
     # Whether connections without TLS are served.
     plain: bool = True
-    # Processes that share a server's Bolt port; the kernel deals out connections among them.
+    # Processes that share a server's Bolt port; the kernel deals out connections among them,
+    # unless they are ``dealt``.
     processes: int = 1
     # The limit on the clients of one process, in all and from one address.
     connections_max: int = limits.CONNECTIONS_MAX
@@ -48,6 +49,11 @@ class BoltSettings:
     routing_table_seconds: int = limits.ROUTING_TABLE_SECONDS
     # Whether /metrics needs no login even when authentication is on.
     open_metrics: bool = False
+    # The number of processes follows the host's cores, and the first one deals out the connections
+    # (``connections/dealing.py``).
+    dealt: bool = True
+    # For Python handles, if several processes must accept the same one; else each draws its own.
+    secret: str = field(default="", repr=False)
 
 
 DEFAULT_BOLT = BoltSettings()

@@ -37,13 +37,13 @@ class Frontend:
     def __init__(self, router: Router, bolt: BoltSettings) -> None:
         self._router = router
         self._bolt = bolt
-        self.secret = new_secret()
+        self.secret = bolt.secret or new_secret()
         self._authenticators = {
             door: HandleAuthenticator(router, bolt.authentication, self.secret, door)
             for door in SocketKind
         }
         self.authenticator = self._authenticators[SocketKind.BOLT]
-        self._times = RequestTimes()
+        self.times = RequestTimes()
         self.sessions: set[BoltProtocol] = set()
         self.numbers = itertools.count(1)  # of connections
         self.audit: AuditLog | None = None  # is set before the first client, if it must log in
@@ -90,7 +90,7 @@ class Frontend:
         from rayft.actors.database.gateway.connections.metrics import Metrics
         from rayft.actors.database.gateway.connections.pages import Pages
 
-        metrics, is_open = Metrics(self._router, self._times), self._bolt.open_metrics
+        metrics, is_open = Metrics(self._router, self.times), self._bolt.open_metrics
         pages = Pages(self._router, self.authenticator, metrics, open_metrics=is_open)
         pages.audit = self.audit
         return pages
@@ -124,7 +124,7 @@ class Frontend:
             if has_socket:
                 visitor.leave()
 
-        services = Services(self._router, authenticator, self._times.answered, self.audit)
+        services = Services(self._router, authenticator, self.times.answered, self.audit)
         session = BoltProtocol(next(self.numbers), services, closed, visitor)
         self.sessions.add(session)
         return session

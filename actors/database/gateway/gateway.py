@@ -40,6 +40,7 @@ from rayft.actors.database.gateway.cluster.termination import stop_retries
 from rayft.actors.database.gateway.cluster.vouching import vouch_for
 from rayft.actors.database.gateway.connections import pages  # noqa: F401  # before an upgrade replaces it
 from rayft.actors.database.gateway.connections.admission import Admission, descriptors_for
+from rayft.actors.database.gateway.connections.dealing import Sibling, meeting_place
 from rayft.actors.database.gateway.connections.listener import Listener
 from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
 from rayft.actors.database.gateway.frontend import Frontend
@@ -100,6 +101,7 @@ class Gateway:
         self._bolt = bolt
         self._audit: AuditLog | None = None  # only if authentication is on
         self._listener: Listener | None = None
+        self._sibling: Sibling | None = None
         self._handles: HandleListener | None = None
         self._description: dict[str, Any] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -124,10 +126,12 @@ class Gateway:
         Returns the fields of this gateway's ``Introduction``, or ``{"refused": why}``.
         """
         configure_logs(Path(self._directory) / "log" / "gateway.log", self._home)
+        is_sibling = self._bolt.dealt and process > 0
         if self._bolt.authentication.enabled:
-            # Several processes cannot rotate one file.
-            name = f"audit-{process}.log" if process else "audit.log"
-            self._audit = open_audit_log(Path(self._directory) / "log" / name, self._home)
+            # Several processes cannot rotate one file, so siblings leave that to the first one.
+            name = f"audit-{process}.log" if process and not is_sibling else "audit.log"
+            path = Path(self._directory) / "log" / name
+            self._audit = open_audit_log(path, self._home, rotates=not is_sibling)
             self._frontend.audit = self._audit
         take_oom_score_of_parent()
         strangers_max, clients_max = descriptors_for(self._bolt.connections_max)
@@ -140,7 +144,9 @@ class Gateway:
         )
         try:
             self._listener = Listener(self._bolt, admission, self._frontend.greet)
-            await self._listener.open(host, port, shared=self._bolt.processes > 1, first=first)
+            if not is_sibling:
+                shared = self._bolt.processes > 1 and not self._bolt.dealt
+                await self._listener.open(host, port, shared=shared, first=first)
         except ConfigurationError as error:
             return {"refused": str(error)}
         except OSError as error:
@@ -148,6 +154,11 @@ class Gateway:
             return {
                 "refused": f"{reason}. Stop the program that uses it, or choose another --port."
             }
+        if is_sibling:
+            self._sibling = Sibling(meeting_place(self._frontend.secret), self._listener.take)
+            self._background(self._ask_for_connections(self._sibling))
+        elif self._bolt.dealt and self._bolt.processes > 1:
+            self._listener.deal_at(meeting_place(self._frontend.secret))
         self._handles = HandleListener(admission, self._frontend.greet_handle)
         self._handles.open_local(Path(self._directory).parent, port)
         certificate = ""
@@ -155,7 +166,8 @@ class Gateway:
             certificate = Path(self._bolt.certificate_file).read_text("ascii")
         self._router.access = advertised, self._frontend.secret, certificate
         self._background(self._housekeeping())
-        self._background(self._make_administrator())
+        if not is_sibling:
+            self._background(self._make_administrator())
         log.info("listening", host=host, port=port)
         self._description = {
             "kind": "gateway",
@@ -181,6 +193,9 @@ class Gateway:
         """
         if self._listener is not None:
             self._listener.close()
+        if self._sibling is not None:
+            self._sibling.close()
+            self._sibling = None
         if self._handles is not None:
             self._handles.close()
         if drain and self._sessions:
@@ -263,6 +278,11 @@ class Gateway:
     def connections(self) -> list[dict[str, Any]]:
         """What ``dbms.listConnections`` shows of this gateway's clients."""
         return connections_of(self._router.clients)
+
+    async def request_times(self) -> tuple[int, dict[tuple[str, str], list[float]]]:
+        """The number of clients, and a copy of ``RequestTimes.kinds``."""
+        kinds = self._frontend.times.kinds
+        return len(self._router.clients), {kind: list(kinds[kind]) for kind in kinds}
 
     async def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
         """Send terminated statements to no further server (``cluster/termination.py``)."""
@@ -369,6 +389,14 @@ class Gateway:
         task = asyncio.get_running_loop().create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+
+    async def _ask_for_connections(self, sibling: Sibling) -> None:
+        """Stay connected to the first process, once this one can answer clients."""
+        while not self._view.leader:
+            await asyncio.sleep(DRAIN_POLL_SECONDS)
+        while self._sibling is sibling:
+            sibling.connect()
+            await asyncio.sleep(1.0)
 
     async def _housekeeping(self) -> None:
         assert self._listener is not None

@@ -103,6 +103,11 @@ class GatewayActor:
         return self._gateway.connections()
 
     @ray.method(concurrency_group="control")
+    def request_times(self) -> Any:
+        """The number of clients and the latencies of requests, for the first process's metrics."""
+        return self._wait(self._gateway.request_times())
+
+    @ray.method(concurrency_group="control")
     def stop_retries(self, names: list[str], user: str | None) -> dict[str, int]:
         """Send terminated statements to no further server, and say which server has each."""
         found: dict[str, int] = self._wait(self._gateway.stop_retries(names, user))

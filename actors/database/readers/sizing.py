@@ -23,6 +23,8 @@ SLACK = 0.3
 BUSY_PART = 0.6
 # A gateway takes about a third of a typical small read's processor time, and none of a long one's.
 CORES_PER_GATEWAY = 4
+# Every gateway process of a cluster watches every other one.
+GATEWAYS_MAX = 8
 # A reader is kept for so long after it was last needed.
 KEPT_SECONDS = 300.0
 
@@ -45,7 +47,8 @@ def _quotas(root: Path) -> Iterator[int]:
 
 def gateways_wanted(cores: int, servers: int, readers: int | None = None) -> int:
     """The gateway processes of each of a machine's ``servers``, beside so many ``readers``."""
-    return max(cores // servers // CORES_PER_GATEWAY, (readers or 0) // 2, 1)
+    wanted = max(cores // servers // CORES_PER_GATEWAY, (readers or 0) // 2, 1)
+    return min(wanted, GATEWAYS_MAX)
 
 
 def readers_max(cores: int, servers: int) -> int:

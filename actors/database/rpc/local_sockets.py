@@ -67,7 +67,11 @@ def found_sockets(database: str = "") -> dict[str, list[Path]]:
     for path in private.glob(f"{database or '*'}/*-*"):
         if path.name.replace("-", "").isdigit():
             found.setdefault(path.parent.name, []).append(path)
-    return {name: sorted(paths, key=port_of) for name, paths in found.items()}
+    # Programs begin with different processes of one gateway.
+    return {
+        name: sorted(paths, key=lambda path: (port_of(path), hash((path, os.getpid()))))
+        for name, paths in found.items()
+    }
 
 
 def port_of(path: Path) -> int:

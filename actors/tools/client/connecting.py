@@ -69,7 +69,7 @@ def connect(
         port: of those servers: Bolt listens on 127.0.0.1 at this port and the next two.
         namespace: is ignored; it is accepted for older programs.
         allow_user_functions: whether those servers run what ``register`` gives them.
-        readers: the number of processes that run long reads beside each of them. By
+        readers: the number of processes that run reads beside each of them. By
             default it follows the cores of the machine and the load.
 
     Raises:

@@ -37,15 +37,21 @@ __all__ = [
 class Visitor:
     """The admission record of one client connection, until its socket is closed."""
 
-    __slots__ = ("_admission", "abort", "address", "authenticated", "since")
+    __slots__ = ("_admission", "abort", "address", "authenticated", "left", "since")
 
     def __init__(
-        self, admission: Admission, address: str, since: float, abort: Callable[[], None]
+        self,
+        admission: Admission,
+        address: str,
+        since: float,
+        abort: Callable[[], None],
+        left: Callable[[], None] | None,
     ) -> None:
         self._admission = admission
         self.address = address  # without the port, as it is counted
         self.since = since
         self.abort = abort  # ends the connection at once
+        self.left = left  # is called once, when its slot is released
         self.authenticated = False
 
     def refusal(self) -> str:
@@ -78,7 +84,13 @@ class Admission:
         self._clients_of: Counter[str] = Counter()
         self.evicted = 0  # strangers that were closed to make room
 
-    def arrive(self, host: str, since: float, abort: Callable[[], None]) -> Visitor:
+    def arrive(
+        self,
+        host: str,
+        since: float,
+        abort: Callable[[], None],
+        left: Callable[[], None] | None = None,
+    ) -> Visitor:
         """Register a connection from ``host``. At the limit, an older stranger is closed for it."""
         if self._strangers_count >= self._strangers_max:
             from_address = max(self._strangers.values(), key=len)
@@ -86,7 +98,7 @@ class Admission:
             self.evicted += 1
             self.leave(oldest)
             oldest.abort()
-        visitor = Visitor(self, address_key(host), since, abort)
+        visitor = Visitor(self, address_key(host), since, abort, left)
         self._strangers.setdefault(visitor.address, {})[visitor] = None
         self._strangers_count += 1
         return visitor
@@ -99,6 +111,11 @@ class Admission:
             return f"{self._clients_per_address_max} clients of {address} are connected already"
         return ""
 
+    def is_half_full(self, address: str) -> bool:
+        """Whether half of the clients that may log on have, in all or from ``address``."""
+        is_many = 2 * len(self._clients) >= self._clients_max
+        return is_many or 2 * self._clients_of[address] >= self._clients_per_address_max
+
     def mark_logged_in(self, visitor: Visitor) -> None:
         """Move a connection that has logged in from the strangers to the clients."""
         if self._forget_stranger(visitor):
@@ -108,6 +125,9 @@ class Admission:
 
     def leave(self, visitor: Visitor) -> None:
         """Forget a connection that has closed."""
+        left, visitor.left = visitor.left, None
+        if left is not None:
+            left()
         if visitor in self._clients:
             self._clients.remove(visitor)
             self._clients_of[visitor.address] -= 1

@@ -20,6 +20,7 @@ from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.connections.certificates import CertificateFiles
+from rayft.actors.database.gateway.connections.dealing import Dealer
 
 __all__ = ["Listener", "has_body", "is_http"]
 
@@ -33,6 +34,7 @@ EXHAUSTED_SECONDS = 1.0
 TLS_CLOSE_SECONDS = 5.0
 
 TLS_RECORD = 0x16  # a handshake (RFC 8446 section 5.1)
+BOLT_MAGIC = 0x60
 
 # Makes the protocol of a new connection from its visitor, first bytes, and whether it uses TLS.
 Greeter = Callable[[Visitor, bytes, bool], asyncio.Protocol]
@@ -49,6 +51,7 @@ class Listener:
         self.certificates: CertificateFiles | None = None
         if settings.certificate_file:
             self.certificates = CertificateFiles(settings.certificate_file, settings.key_file)
+        self.dealer: Dealer | None = None
         self.sockets: list[socket.socket] = []
         self._ended: Counter[str] = Counter()
 
@@ -76,8 +79,26 @@ class Listener:
             raise
         return int(self.sockets[0].getsockname()[1])
 
+    def deal_at(self, place: str) -> None:
+        """Pass connections on to the gateway's further processes (``dealing.py``)."""
+        try:
+            self.dealer = Dealer(place, self.admission)
+        except OSError as error:
+            log.warning("one process serves all connections", reason=str(error))
+
+    def take(self, accepted: socket.socket, ended: Callable[[], None]) -> None:
+        """Serve a connection that another process has accepted, and call ``ended`` at its end."""
+        accepted.setblocking(False)
+        try:
+            _Arrival(self, accepted, str(accepted.getpeername()[0]), ended)
+        except OSError:
+            accepted.close()
+            ended()
+
     def close(self) -> None:
         """Stop accepting connections. Open ones stay as they are."""
+        if self.dealer is not None:
+            self.dealer.close()
         listening, self.sockets = self.sockets, []
         for one in listening:
             asyncio.get_running_loop().remove_reader(one)
@@ -132,12 +153,18 @@ class Listener:
 class _Arrival:
     """A new connection until its first byte shows whether it uses TLS."""
 
-    def __init__(self, listener: Listener, accepted: socket.socket, host: str) -> None:
+    def __init__(
+        self,
+        listener: Listener,
+        accepted: socket.socket,
+        host: str,
+        ended: Callable[[], None] | None = None,
+    ) -> None:
         self._listener = listener
         self._socket = accepted
         self._loop = asyncio.get_running_loop()
         self._task: asyncio.Task[None] | None = None
-        self._visitor = listener.admission.arrive(host, self._loop.time(), self._abort)
+        self._visitor = listener.admission.arrive(host, self._loop.time(), self._abort, ended)
         self._loop.add_reader(accepted, self._readable)
 
     def _readable(self) -> None:
@@ -151,13 +178,13 @@ class _Arrival:
             self._abort()
             return
         self._loop.remove_reader(self._socket)
-        encrypted = first[0] == TLS_RECORD
+        encrypted, dealer = first[0] == TLS_RECORD, self._listener.dealer
         if encrypted and self._listener.certificates is None:
             self._refuse("wants TLS, for which there is no certificate (--bolt_cert_file)")
         elif not encrypted and not self._listener.plain:
             answer = _ENCRYPT if is_http(first) else b""
             self._refuse("is not encrypted (--bolt_tls_level is required)", answer)
-        else:
+        elif not (first[0] == BOLT_MAGIC and dealer and dealer.deal(self._socket, self._visitor)):
             self._task = self._loop.create_task(self._connect(encrypted))
 
     async def _connect(self, encrypted: bool) -> None:

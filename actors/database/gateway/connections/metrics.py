@@ -1,7 +1,8 @@
 """A gateway's metrics for Prometheus: its clients, their latencies, and its server's state.
 
 Requests are counted as they are answered. A server is asked for its numbers when somebody wants to
-see them; one that does not answer within a second is down, and has none.
+see them; one that does not answer within a second is down, and has none. The clients and requests
+of a gateway's further processes are added.
 
 A cluster may have many thousand databases, so only the largest have series of their own. Their
 names are shown only to a client that may use them.
@@ -10,8 +11,10 @@ names are shown only to a client that may use them.
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Iterable
-from itertools import accumulate
+from itertools import accumulate, repeat
+from operator import add
 from typing import Any
 
 from prometheus_client import CollectorRegistry, Gauge, generate_latest
@@ -26,6 +29,7 @@ from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import Client, Login
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.commands.clients import call_actor
 from rayft.actors.database.gateway.commands.servers import administer
 from rayft.actors.database.gateway.connections.request_times import SECONDS, RequestTimes
 from rayft.actors.database.rpc import requests
@@ -94,15 +98,21 @@ class _RequestHistogram(Collector):
 
     def __init__(self, times: RequestTimes) -> None:
         self._times = times
+        self.of_others: dict[int, dict[tuple[str, str], list[float]]] = {}  # by their keys
 
     def collect(self) -> Iterable[HistogramMetricFamily]:
         name, labels = "rayft_bolt_request_seconds", ("request", "outcome")
         family = HistogramMetricFamily(name, "From a Bolt request to its answer", labels=labels)
         bounds = [*map(str, SECONDS), "+Inf"]
-        for kind, (*counts, seconds) in self._times.kinds.items():
+        summed: dict[tuple[str, str], list[float]] = {}
+        for kinds in (self._times.kinds, *self.of_others.values()):
+            for kind, numbers in kinds.items():
+                summed[kind] = list(map(add, summed.get(kind, repeat(0)), numbers))
+        for kind, (*counts, seconds) in summed.items():
             family.add_metric(kind, list(zip(bounds, accumulate(counts), strict=True)), seconds)
             named = dict(zip(labels, kind, strict=True))
-            family.add_sample(f"{name}_created", named, self._times.created[kind])
+            created = self._times.created.setdefault(kind, time.time())
+            family.add_sample(f"{name}_created", named, created)
         return [family]
 
 
@@ -117,7 +127,8 @@ class Metrics:
             "rayft_bolt_clients", "Bolt connections of this gateway", registry=self._registry
         )
         self.requests = times or RequestTimes()
-        self._registry.register(_RequestHistogram(self.requests))
+        self._histogram = _RequestHistogram(self.requests)
+        self._registry.register(self._histogram)
         self._up = self._gauge("rayft_server_up", "Whether the server answers")
         self._ails = self._gauge("rayft_server_ailing", "Whether it has no good graph at present")
         self._leads = self._gauge("rayft_leader", "Whether the server leads")
@@ -145,7 +156,7 @@ class Metrics:
 
         ``login`` is that of the client; without one, no database is named.
         """
-        storage, raft, members = await self._ask()
+        (storage, raft, members), clients = await asyncio.gather(self._ask(), self._ask_siblings())
         largest: list[Any] = []
         if raft is not None and login:
             largest = await self._largest_databases(login)
@@ -156,7 +167,7 @@ class Metrics:
         for gauge in self._server_gauges:
             gauge.clear()
         home = self._router.view.home
-        self._clients.set(len(self._router.clients))
+        self._clients.set(len(self._router.clients) + clients)
         self._up.labels(home).set(raft is not None)
         if raft is not None:
             self._leads.labels(home).set(raft[0])
@@ -175,6 +186,21 @@ class Metrics:
             if member["lag"] is not None:
                 self._lag.labels(member["id"]).set(member["lag"])
         return generate_latest(self._registry).decode()
+
+    async def _ask_siblings(self) -> int:
+        """Fetch the latencies of the gateway's other processes; return how many clients they have.
+
+        The last ones of a process that is silent or gone stay, because counters never fall.
+        """
+        view, clients = self._router.view, 0
+        processes = view.gateway_processes.values()
+        siblings = [one for one in processes if one.server_id == view.home and one.key != view.key]
+        answers = await asyncio.gather(*(call_actor(one, "request_times") for one in siblings))
+        for sibling, answer in zip(siblings, answers, strict=True):
+            if answer is not None:
+                count, self._histogram.of_others[sibling.key] = answer
+                clients += count
+        return clients
 
     async def _largest_databases(self, login: Login) -> list[Any]:
         """The name and the counts of each of the largest databases that a user may count in."""

@@ -124,9 +124,9 @@ class AuditLog:
                     self._write({**again, "repeated": count, "seconds": round(now - since)})
 
 
-def open_audit_log(path: Path, server_id: int) -> AuditLog:
-    """Open an audit log that writes to a rotating file."""
-    return AuditLog(event_file(path, server_id, FILES_KEPT))
+def open_audit_log(path: Path, server_id: int, *, rotates: bool = True) -> AuditLog:
+    """Open an audit log that writes to a file, which this process or another one ``rotates``."""
+    return AuditLog(event_file(path, server_id, FILES_KEPT if rotates else None))
 
 
 class AuditTrail:

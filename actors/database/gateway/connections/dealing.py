@@ -1,0 +1,169 @@
+"""Spreads the plain Bolt connections of one port over the processes of a gateway.
+
+The first process owns the port. It looks at a connection's first byte, and passes the socket on to
+the *sibling* that has fewest connections. It keeps HTTP, whose transactions outlive their
+connections, and TLS, which may hide HTTP. It counts what it has passed on as its own clients until
+the sibling says that they have ended. So the limits hold for the gateway as a whole.
+
+Both ends belong to an event loop, and talk on a Unix socket in Linux's abstract namespace. A
+message is the number of a connection: with its socket when it is dealt, and alone when it ends.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import itertools
+import socket
+from collections import deque
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+
+from rayft.actors.base.logs import log
+from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.rpc.connection import is_same_user
+
+__all__ = ["Dealer", "Sibling", "meeting_place"]
+
+# The first process keeps so many clients for itself, so that a small application needs no other.
+KEPT_MIN = 4
+_NUMBER_BYTES = 8
+
+
+def meeting_place(secret: str) -> str:
+    """The name of the socket of the gateway whose processes have this secret."""
+    return "\0rayft-gateway-" + hashlib.sha256(secret.encode()).hexdigest()[:32]
+
+
+def _new_socket() -> socket.socket:
+    return socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
+
+
+class Dealer:
+    """The first process's end. The constructor raises ``OSError`` if it cannot listen."""
+
+    def __init__(self, place: str, admission: Admission) -> None:
+        self._admission = admission
+        self._loop = asyncio.get_running_loop()
+        self._numbers = itertools.count()
+        self._siblings: dict[socket.socket, dict[int, Visitor]] = {}  # with what each has
+        self._listening = _new_socket()
+        self._listening.bind(place)
+        self._listening.listen()
+        self._loop.add_reader(self._listening, self._accept)
+
+    def deal(self, accepted: socket.socket, visitor: Visitor) -> bool:
+        """Pass a connection to a sibling and close it here, or else return False."""
+        # Those who never log on must not keep out the others.
+        if not self._siblings or self._admission.is_half_full(visitor.address):
+            return False
+        link, dealt = min(self._siblings.items(), key=lambda pair: len(pair[1]))
+        own = sum(self._admission.counts()) - sum(map(len, self._siblings.values())) - 1
+        if own < KEPT_MIN or own <= len(dealt):
+            return False
+        number = next(self._numbers)
+        try:
+            socket.send_fds(link, [number.to_bytes(_NUMBER_BYTES)], [accepted.fileno()])
+        except OSError:  # it is stalled, or has ended just now
+            return False
+        dealt[number] = visitor
+        visitor.mark_logged_in()
+        accepted.close()
+        return True
+
+    def close(self) -> None:
+        for link in list(self._siblings):
+            self._lose(link)
+        if self._listening.fileno() >= 0:
+            self._loop.remove_reader(self._listening)
+            self._listening.close()
+
+    def _accept(self) -> None:
+        with suppress(OSError):
+            link, _ = self._listening.accept()
+            if not is_same_user(link):
+                link.close()
+                return
+            link.setblocking(False)
+            self._siblings[link] = {}
+            self._loop.add_reader(link, self._receive, link)
+            log.info("a further process takes connections", processes=len(self._siblings) + 1)
+
+    def _receive(self, link: socket.socket) -> None:
+        try:
+            while data := link.recv(_NUMBER_BYTES):
+                if visitor := self._siblings[link].pop(int.from_bytes(data), None):
+                    visitor.leave()
+        except BlockingIOError:
+            return
+        except OSError:
+            pass
+        self._lose(link)
+
+    def _lose(self, link: socket.socket) -> None:
+        for visitor in self._siblings.pop(link).values():
+            visitor.leave()
+        self._loop.remove_reader(link)
+        link.close()
+
+
+class Sibling:
+    """A further process's end. ``take`` gets each connection, and what to call at its end."""
+
+    def __init__(
+        self, place: str, take: Callable[[socket.socket, Callable[[], None]], None]
+    ) -> None:
+        self._place = place
+        self._take = take
+        self._loop = asyncio.get_running_loop()
+        self._link: socket.socket | None = None
+        self._ended: deque[int] = deque()  # of which the first process has not been told
+
+    def connect(self) -> None:
+        """Ask the first process for connections, unless it deals some already."""
+        if self._link is not None:
+            self._tell()
+            return
+        link = _new_socket()
+        if link.connect_ex(self._place) or not is_same_user(link):
+            link.close()
+            return
+        self._link = link
+        self._loop.add_reader(link, self._receive, link)
+
+    def close(self) -> None:
+        """Take no further connections. The open ones stay."""
+        link, self._link = self._link, None
+        self._ended.clear()
+        if link is not None:
+            self._loop.remove_reader(link)
+            link.close()
+
+    def _receive(self, link: socket.socket) -> None:
+        try:
+            data, descriptors, _, _ = socket.recv_fds(link, _NUMBER_BYTES, 1)
+        except BlockingIOError:
+            return
+        except OSError:
+            data, descriptors = b"", []
+        ended = partial(self._end, link, int.from_bytes(data))
+        if not data:
+            self.close()
+        elif not descriptors:  # this process has none left
+            ended()
+        else:
+            accepted = socket.socket(fileno=descriptors[0])
+            accepted.set_inheritable(False)
+            self._take(accepted, ended)
+
+    def _end(self, link: socket.socket, number: int) -> None:
+        if link is self._link:
+            self._ended.append(number)
+            self._tell()
+
+    def _tell(self) -> None:
+        with suppress(OSError):  # the rest is sent later, or ``_receive`` finds the end
+            while self._ended and self._link is not None:
+                self._link.send(self._ended[0].to_bytes(_NUMBER_BYTES))
+                self._ended.popleft()

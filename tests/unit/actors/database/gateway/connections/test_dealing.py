@@ -1,0 +1,116 @@
+"""Which of a gateway's processes serves a connection, and who counts it."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+import sys
+from collections.abc import Callable
+
+import pytest
+
+from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.database.gateway.connections.admission import Admission, Visitor
+from rayft.actors.database.gateway.connections.dealing import KEPT_MIN, Sibling, meeting_place
+from rayft.actors.database.gateway.connections.listener import Listener
+
+pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has several processes")
+BOLT = b"\x60\x60\xb0\x17"
+
+
+class Naming(asyncio.Protocol):
+    """Answers with the name of its process, and with what it has received."""
+
+    def __init__(self, name: bytes, visitor: Visitor, *_: object) -> None:
+        self._name, self._visitor = name, visitor
+
+    def connection_made(self, transport: asyncio.Transport) -> None:
+        self._transport = transport
+        self._visitor.mark_logged_in()
+
+    def data_received(self, data: bytes) -> None:
+        self._transport.write(self._name + data)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self._visitor.leave()
+
+
+class Processes:
+    """A first process, A, and its siblings, all in one event loop."""
+
+    async def start(self, siblings: bytes, clients_max: int = 100) -> Processes:
+        self.first, place = self._listener(b"A", clients_max), meeting_place(secrets.token_hex())
+        self.port = await self.first.open("127.0.0.1", 0)
+        self.first.deal_at(place)
+        self.siblings = [Sibling(place, self._listener(bytes([n]), 100).take) for n in siblings]
+        self.clients: list[asyncio.StreamWriter] = []
+        for sibling in self.siblings:
+            sibling.connect()
+        await until(lambda: len(self.first.dealer._siblings) == len(siblings))
+        return self
+
+    @staticmethod
+    def _listener(name: bytes, most: int) -> Listener:
+        admission = Admission(strangers_max=9, clients_max=most, clients_per_address_max=most)
+        return Listener(DEFAULT_BOLT, admission, lambda *greeted: Naming(name, *greeted))
+
+    async def connect(self, count: int, first: bytes = BOLT) -> str:
+        """Open connections, and return the names of the processes that serve them."""
+        names = b""
+        for _ in range(count):
+            reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
+            writer.write(first)
+            names += (answer := await reader.readexactly(1 + len(first)))[:1]
+            assert answer[1:] == first
+            self.clients.append(writer)
+        return names.decode()
+
+    async def stop(self) -> None:
+        for client in self.clients:
+            client.close()
+        await until(lambda: self.first.admission.counts() == (0, 0))
+        for end in (*self.siblings, self.first):
+            end.close()
+
+
+async def until(is_true: Callable[[], bool]) -> None:
+    async with asyncio.timeout(30):
+        while not is_true():  # noqa: ASYNC110
+            await asyncio.sleep(0)
+
+
+def test_plain_bolt_is_spread_evenly_and_counted_by_the_first_process() -> None:
+    async def test() -> None:
+        gateway = await Processes().start(b"BC")
+        names = await gateway.connect(15)
+        assert names.startswith("A" * KEPT_MIN) and sorted(names) == sorted("ABC" * 5)
+        assert await gateway.connect(3, b"POST /") == "AAA"
+        assert gateway.first.admission.counts() == (0, 18)
+        await gateway.stop()
+
+    asyncio.run(test())
+
+
+def test_near_its_limit_a_gateway_deals_no_connection() -> None:
+    async def test() -> None:
+        gateway = await Processes().start(b"B", clients_max=12)
+        assert await gateway.connect(12) == "AAAABBAAAAAA"
+        assert gateway.first.admission.refusal("127.0.0.1")
+        await gateway.stop()
+
+    asyncio.run(test())
+
+
+def test_the_first_process_goes_on_without_a_sibling_and_takes_it_back() -> None:
+    async def test() -> None:
+        gateway = await Processes().start(b"B")
+        assert await gateway.connect(6) == "AAAABB"
+        gateway.siblings[0].close()
+        assert await gateway.connect(2) == "AA"
+        await until(lambda: gateway.first.admission.counts() == (0, 6))
+        gateway.siblings[0].connect()
+        await until(lambda: bool(gateway.first.dealer._siblings))
+        assert await gateway.connect(1) == "B"
+        await gateway.stop()
+
+    asyncio.run(test())
