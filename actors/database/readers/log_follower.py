@@ -37,12 +37,14 @@ class LogFollower:
         if name is None or not self._checkpoint_index < mark_of(name)[0] <= index_max:
             return False
         try:
+            if not self._snapshots.meta(name).is_checkpoint:  # the server replaces an image soon
+                return False
             meta, roots = self._snapshots.read(name)
         except (FileNotFoundError, DirectoryRefused):
             if self._snapshots.newest() == name:
                 raise
             return False  # the server has replaced it just now
-        assert isinstance(roots, StoredRoots), "a server with an image starts no reader"
+        assert isinstance(roots, StoredRoots), "it is a checkpoint"
         replica = Replica()
         replica.restore(meta, WithoutHeapIndexes(roots))
         self.replica, self._checkpoint_index = replica, meta.index
