@@ -337,6 +337,9 @@ class Checks:
             self._leader(process, core)
         if log.commit_index > self.committed_index:
             self._commits(core)
+            for host in self.world.hosts.values():
+                if host.process is not None and host.process.alive:
+                    host.process.launcher.check_lease(self.committed_index)
         if 0 <= process.assembly.leased_index() < self.committed_index:
             fail("Stale lease", f"server {core.server_id} would read at {log.commit_index}")
         last = log.commit_index

@@ -126,6 +126,7 @@ class Clients:
             self._spawn(f"recaller {number}", self.recalling.work(changes=number == 0))
         if self.world.swarm.readers:
             self._spawn("revoker", self.revoking.work())
+            self._spawn("looker", self.revoking.look())
 
     def finish(self) -> None:
         """No more new operations."""

@@ -157,7 +157,7 @@ class Process:
         self.world.checks.opened(self)
         host.clock.on_change = lambda: self._arm(anew=True)
         self.wake_loop()
-        self.after(SWEEP_US, self._sweep)
+        self.after(self._sweep_us(), self._sweep)
         if self.world.swarm.checkpoint_us and not self.assembly.is_witness:
             self._checkpoint_later()
 
@@ -377,9 +377,13 @@ class Process:
         self._armed_us = NEVER
         self.run(self.wake_loop)
 
+    def _sweep_us(self) -> int:
+        """Readers take some sweeps to start, and must be there for the first faults."""
+        return SWEEP_US // 5 if self.world.swarm.readers else SWEEP_US
+
     def _sweep(self) -> None:
         self.assembly.sweep()
-        self.after(SWEEP_US, self._sweep)
+        self.after(self._sweep_us(), self._sweep)
 
     # ----------------------------------------------------------------- mailbox
 

@@ -26,13 +26,13 @@ def stale_lease_on_board(patch: pytest.MonkeyPatch) -> None:
 
 
 def stale_right_in_reader(patch: pytest.MonkeyPatch) -> None:
-    """a reader takes changed users at its next tick, not with their log entry"""
+    """a reader takes a user's loss of a role at its next tick, not with the log entry"""
     update, sweep = Reader._update, Reader._sweep
 
     def update_(self: Reader) -> None:
-        guard, users = self.executor.guard, self.follower.replica.users
+        before, users = self.executor.guard.users, self.follower.replica.users
         with pytest.MonkeyPatch.context() as inner:
-            if len(users.records()) == len(guard.users.records()):
+            if sum(len(one.roles) for one in users) < sum(len(one.roles) for one in before):
                 inner.setattr(self.executor, "set_users", lambda *_: None)
             update(self)
 

@@ -17,10 +17,11 @@ from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.readers.board import BOARD_BYTES, Board
 from rayft.actors.database.readers.reader import Reader
 from rayft.actors.database.rpc.codec import decode_requests, encode_replies
-from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
+from rayft.actors.database.rpc.requests import Begin
 from rayft.graph.engine import Engine
 from rayft.graph.errors import CorruptionError
-from tests.simulation.world import US
+from tests.simulation.world import US, SimulationFailure
 
 if TYPE_CHECKING:
     from tests.simulation.gateway import SimulatedGateway
@@ -59,12 +60,23 @@ class SimulatedLauncher:
     def __init__(self, process: Process) -> None:
         self._process = process
         self._has_board: bool | None = None
+        self._board: Board | None = None
         self.readers: dict[tuple[str, ...], SimulatedReader] = {}
 
     def new_board(self) -> Board | None:
         if self._has_board is None:
             self._has_board = self._process.random.random() > WITHOUT_BOARD
-        return Board(bytearray(BOARD_BYTES)) if self._has_board else None
+        self._board = Board(bytearray(BOARD_BYTES)) if self._has_board else None
+        return self._board
+
+    def check_lease(self, committed_index: int) -> None:
+        """Fail if readers would miss a commit now, even if their server is paused."""
+        posting, host = self._board and self._board.posting(), self._process.host
+        if not posting or posting.lease_until <= host.clock.seconds():
+            return
+        if posting.commit_index < committed_index:
+            what = f"readers of server {host.id} would read at {posting.commit_index}"
+            raise SimulationFailure("correctness", "Stale lease", what)
 
     def start(
         self, board: Board | None, receive: Callable[[bytes], None], ended: Action
@@ -103,6 +115,7 @@ class SimulatedReader:
         runtime = Runtime(
             run_reads=lambda task: self._after(self._world.swarm.think_us, task),
             clock=process.host.clock.seconds,
+            thread_time=lambda: 0.0,
             now=process.assembly.executor.runtime.now,
             rng=Random(process.random.getrandbits(64)),
         )
@@ -133,7 +146,7 @@ class SimulatedReader:
             outcome = "moved" if has_moved else reply.status.name.lower()
             self._world.trace.count[f"readers: {outcome}"] += 1
         if line := self.lines.get(gateway):
-            line.deliver(encode_replies(replies))
+            line.deliver(replies)
 
     def _step(self) -> None:
         while self._tasks:
@@ -177,20 +190,30 @@ class ReaderLine:
         self._gateway, self._ended = gateway, ended
         self._reader = server.launcher.readers[endpoints]
         self._replies = _Queue(gateway.world, lambda action: action())
+        self._needed: dict[int, int] = {}  # by the ids of reads: what was committed before them
         self._reader.lines[gateway.key] = self
         if not self._reader.alive:
             self.end()
 
     def send(self, message: bytes) -> None:
-        reader = self._reader
-        submit = partial(reader.reader.submit, self._gateway.key, decode_requests(message))
+        reader, requests = self._reader, decode_requests(message)
+        for one in requests:
+            if type(one) is Begin and not (one.read_only and one.staleness_ms_max):
+                self._needed[one.id] = self._gateway.world.checks.committed_index
+        submit = partial(reader.reader.submit, self._gateway.key, requests)
         reader.inbound.put(partial(reader.submit, submit))
 
     def close(self) -> None:
         reader, self.connected = self._reader, False
         reader.inbound.put(partial(reader.submit, partial(reader.reader.forget, self._gateway.key)))
 
-    def deliver(self, data: bytes) -> None:
+    def deliver(self, replies: Sequence[Reply]) -> None:
+        for reply in replies:
+            needed = self._needed.pop(reply.id, 0) if reply.status in SUCCESSES else 0
+            if reply.index < needed:
+                what = f"a reader has read at {reply.index} after {needed} was committed"
+                raise SimulationFailure("correctness", "Stale read", what)
+        data = encode_replies(replies)
         self._replies.put(lambda: self.connected and self._gateway.deliver(data))
 
     def end(self) -> None:

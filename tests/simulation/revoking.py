@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 __all__ = ["Revoking"]
 
 USERS_MAX = 20
+LOOK_MS = 30
 HASH = f"$scrypt$ln=14,r=8,p=5${'A' * 22}${'A' * 43}"
 CREATE = "CREATE USER $name SET ENCRYPTED PASSWORD $hash CHANGE NOT REQUIRED"
 READ = "MATCH (r:Register) RETURN count(r)"
@@ -38,6 +39,16 @@ class Revoking:
                 with suppress(BoltFailure, GatewayLost):
                     await self._revoke(f"user{number}")
             await asyncio.sleep(world.random.randint(0, 4 * world.swarm.think_us) / US)
+
+    async def look(self) -> None:
+        """Be a client that reads often and does not wait, even while a leader is absent."""
+        world = self.world
+        while world.clients.working:
+            if world.clients.ready:
+                with suppress(BoltFailure, GatewayLost):
+                    async with self._connection() as client:
+                        await rows_of(client, READ, tx_timeout=LOOK_MS)
+            await asyncio.sleep(world.random.uniform(0, LOOK_MS / 1000))
 
     def _extra(self, **more: Any) -> dict[str, Any]:
         return {"tx_timeout": self.world.swarm.request_timeout_ms, **more}

@@ -23,6 +23,7 @@ from typing import Any
 import structlog
 
 from rayft.actors.base import formats, limits
+from rayft.actors.database.gateway.cluster import readers as choosing
 from rayft.actors.database.readers import board, following, reader
 from rayft.actors.database.server import scrubber
 from rayft.actors.database.state_machine import log_commands
@@ -332,6 +333,7 @@ def _tuned(swarm: Swarm) -> Any:
         (board, "ENTRY_BYTES_MAX", 300),
         (following, "WAIT_SECONDS_MAX", 0.1),
         (reader, "HELD_SECONDS", 0.005),
+        (choosing, "AVOID_SECONDS", 0.02),
         (merging, "SMALL_FILES_MAX", 3),
         (merging, "LIVE_PART_MIN", 0.1),  # or the few cold blocks would move each time
         (scrubber, "FIRST_SECONDS", 0.6),

@@ -191,9 +191,9 @@ class Swarm:
 
     @classmethod
     def with_readers(cls, seed: int) -> Swarm:
-        """With readers, many checkpoints and isolated leaders; with branches or with meetings."""
+        """With readers, many checkpoints and absent leaders; with branches or with meetings."""
         swarm = cls.with_branches(seed) if seed % 2 else cls.with_checkpoints(seed)
-        faults = tuple(dict.fromkeys((*swarm.faults, "isolated leader")))
+        faults = tuple(dict.fromkeys((*swarm.faults, "isolated leader", "pause")))
         readers, meetings = 1 + seed // 2 % 2, seed % 2 == 0
         return replace(swarm, faults=faults, gateways=2, readers=readers, meetings=meetings)
 
