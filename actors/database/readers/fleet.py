@@ -155,7 +155,9 @@ class Fleet:
 
     def _announce(self) -> None:
         now = self._clock()
-        readers = [(one.report.endpoints, one.is_ready(now)) for one in self.links]
+        readers = [
+            (one.report.endpoints, one.is_ready(now), one.report.is_busy) for one in self.links
+        ]
         body = msgpack.encode(ReaderList(self._machine.host.server_id, readers))
         for gateway in list(self._gateways):
             self._reply(gateway, [Reply(0, Status.READERS, body=body)])

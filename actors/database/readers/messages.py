@@ -99,6 +99,7 @@ class Report(_Message):
     backups: int  # that it has begun in all
     read_seconds: float  # see ``QueryLog.read_seconds``
     totals: list[tuple[int, TextTotals]]  # by the numbers of their databases
+    is_busy: bool = False  # its lane takes most of a core
 
 
 class Logged(_Message):

@@ -56,6 +56,8 @@ __all__ = ["Reader", "ReaderLinks"]
 BEHIND_SECONDS = 0.4
 # The state of an explicit transaction is reported once it is so old (``kept_views.py``).
 HELD_SECONDS = 0.03
+# The lane is busy once it takes the first part of a core, and until it takes less than the second.
+BUSY_PARTS = (0.75, 0.3)
 # The number under which the server asks. A gateway's key is odd.
 SERVER = 0
 
@@ -118,6 +120,8 @@ class Reader(Keeper):
         self._lacking: deque[tuple[float, int]] = deque()  # of ticks: when, and the commit index
         self._is_current = False
         self._has_ticked = False
+        self._is_busy = False
+        self._swept = (-inf, 0.0)  # when, and the lane's processor seconds until then
         self._is_borrowing = False  # as the server was last told
         self._running = 0  # likewise
         self._held: list[tuple[int, int]] = []  # likewise
@@ -425,6 +429,7 @@ class Reader(Keeper):
             self._backup_count,
             read_seconds,
             totals,
+            self._is_busy,
         )
         self._send(report)
 
@@ -441,8 +446,15 @@ class Reader(Keeper):
         if is_news:
             self._report(is_borrowing=self._is_borrowing)
 
+    def _measure_lane(self, now: float) -> None:
+        (then, before), used = self._swept, self.executor.runtime.thread_time()
+        if now - then >= BEHIND_SECONDS:  # ticks may have queued up
+            self._is_busy = used - before > BUSY_PARTS[self._is_busy] * (now - then)
+            self._swept = (now, used)
+
     def _sweep(self, tick: messages.Tick) -> None:
         executor, now, self._has_ticked = self.executor, self._clock(), True
+        self._measure_lane(now)
         self._following.sweep(tick.committed)
         self._transactions.sweep(now)
         self.parts.helper.sweep()

@@ -66,10 +66,10 @@ class Reply(Struct, array_like=True, gc=False):
 
 
 class ReaderList(Struct, array_like=True):
-    """A server's readers: where each listens, and whether it takes new transactions."""
+    """A server's readers: where each listens, whether it takes transactions, and if it is busy."""
 
     server_id: int
-    readers: list[tuple[tuple[str, ...], bool]]
+    readers: list[tuple[tuple[str, ...], bool, bool]]
 
 
 def lost_replies(replies: Iterable[Reply]) -> list[Reply]:

@@ -70,9 +70,11 @@ class LittleReader:
         self.inbound, self.outbound = _Worker("in", _raise), _Worker("out", _raise)
         self.threads = _Worker("threads", _raise)
         self.memory = ProcessMemory()
+        self.load = 0.0  # the part of a core that its lane has taken
         runtime = Runtime(
             run_reads=self.threads.submit,
             clock=lambda: server.cluster.now,
+            thread_time=lambda: self.load * server.cluster.now,
             now=DateTime.utc_now,
             process_memory=self.memory,
         )

@@ -18,7 +18,9 @@ from rayft.actors.database.statements.keywords import may_write
 __all__ = ["ReaderChannel", "ReaderPlace", "Readers"]
 
 # A reader gets further small statements while this gateway waits for fewer of its answers.
-FILLED = 8
+FILLED = 64
+# The same for a reader that is short of processor time.
+FILLED_IF_BUSY = 4
 # With fewer readers, their server runs long reads too.
 READERS_ALONE_MIN = 4
 # A text that a reader has declined goes to servers for so many runs.
@@ -49,6 +51,7 @@ class ReaderPlace(Server):
     endpoints: tuple[str, ...]
     channel: ReaderChannel
     takes_reads: bool = True
+    is_busy: bool = False
     running: set[int] = field(default_factory=set)  # the ids of its long statements
 
 
@@ -95,7 +98,8 @@ class Readers(dict[int, ReaderPlace]):
         usable = []
         for reader in self._for_long if is_long else self._for_small:
             if reader.avoided_until <= now and reader.channel.connected:
-                if not (is_long or reader.running) and reader.waiting < FILLED:
+                filled = FILLED_IF_BUSY if reader.is_busy else FILLED
+                if not (is_long or reader.running) and reader.waiting < filled:
                     return reader
                 usable.append(reader)
         best = min(usable, key=lambda one: (len(one.running), one.waiting), default=None)

@@ -187,11 +187,12 @@ class Router:
         server, readers = self.view.servers.get(listed.server_id), self._readers
         if server is None or self._connect is None:
             return
-        takes_reads, introduction = dict(listed.readers), server.introduction
+        states = {endpoints: (takes_reads, busy) for endpoints, takes_reads, busy in listed.readers}
+        introduction = server.introduction
         for reader in readers.values():
             if reader.introduction is introduction:
-                reader.takes_reads = takes_reads.pop(reader.endpoints, False)
-        for endpoints in filter(takes_reads.get, takes_reads):
+                reader.takes_reads, reader.is_busy = states.pop(reader.endpoints, (False, False))
+        for endpoints in [endpoints for endpoints, state in states.items() if state[0]]:
             number = next(self._reader_ids)
             channel = self._connect(introduction, endpoints, partial(self._lose_reader, number))
             new = ReaderPlace(introduction, id=number, endpoints=endpoints, channel=channel)

@@ -603,9 +603,16 @@ def test_small_reads_fill_one_reader_before_the_next_and_avoid_a_long_one() -> N
         reads = [cluster.begin(server, autocommit=True).send(query) for _ in range(count)]
         return [read.result().server for read in reads]
 
+    filled_at = choosing.FILLED_IF_BUSY
     for _ in range(15):  # until each reader knows that the statement is small
-        places("RETURN 1", 3 * choosing.FILLED)
-    first, *others, last = places("RETURN 1", choosing.FILLED + 1)
+        places("RETURN 1", 3 * filled_at)
+    assert len(set(places("RETURN 1", 3 * filled_at))) == 1
+    for reader in cluster.readers(server):
+        reader.load = 1.0
+    cluster.pass_time(2)
+    for _ in range(15):
+        places("RETURN 1", 3 * filled_at)
+    first, *others, last = places("RETURN 1", filled_at + 1)
     assert set(others) == {first} != {last}
     for reader in cluster.readers(server):
         reader.threads.stalled = True
