@@ -75,7 +75,7 @@ class Processes:
 
 async def until(is_true: Callable[[], bool]) -> None:
     async with asyncio.timeout(30):
-        while not is_true():  # noqa: ASYNC110
+        while not is_true():
             await asyncio.sleep(0)
 
 
