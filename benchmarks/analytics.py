@@ -2,31 +2,40 @@
 
     pip install ladybug pyarrow
     python benchmarks/analytics.py [--scale 0.3] [--memory-limit MIB] [--without-peer]
+    python benchmarks/analytics.py --cores [--scale 1]
 
 Each engine loads the Parquet files of ``social_network.py`` in a process of its own, and answers
 each statement three times. The best elapsed time counts, and the answers must be equal. Rayft then
 makes a small write, and answers once more. This needs Linux.
+
+With ``--cores``, Rayft answers on one core and on all, in process and as a server, five times each.
+The mean gain is that of the statements which take over half a second on one core.
 """
 
 from __future__ import annotations
 
 import argparse
 import multiprocessing
+import os
 import re
 import statistics
 import tempfile
 import time
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
+from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import pyarrow as pa
 import pyarrow.parquet as pq
+from local_cluster import LocalCluster
 from social_network import STATEMENTS, Network
 
 ROUNDS = 3
+# Some statements are divided only from their third run on.
+CORES_ROUNDS, LONG_SECONDS = 5, 0.5
 # It changes a text, a number and relationships of each large type, and UNDO takes that back.
 SMALL_WRITE = """
 MATCH (m:Message {id: 7})-[:HAS_CREATOR]->(p), (t:Tag {id: 7})
@@ -36,6 +45,7 @@ CREATE (n:Message {id: -1, content: 'new', browser: 'new', length: 1, day: 1}),
 """
 UNDO = "MATCH (n:Message {id: -1}), (f:Forum {id: -1}) DETACH DELETE n, f"
 
+T = TypeVar("T")
 Ask = Callable[[str], list[list[Any]]]
 
 
@@ -56,16 +66,24 @@ class Timing(NamedTuple):
     after_write_seconds: float = 0.0
 
 
-def load_rayft(job: Job) -> Ask:
-    import rayft
-
-    db = rayft.open(job.folder / "rayft", memory_limit_mib=job.memory_limit_mib)
+def fill(db: Any, job: Job) -> None:
     for label in job.labels:
         db.import_nodes(pq.read_table(job.file(label)), label, key="id")
     for kind, start, end in job.types:
         table = pq.read_table(job.file(kind))
         db.import_relationships(table, kind, start=(start, "a"), end=(end, "b"), append=True)
-    return lambda text: [list(row) for row in db.query(text)]
+
+
+def rows_of(db: Any, text: str) -> list[list[Any]]:
+    return [list(row) for row in db.query(text)]
+
+
+def load_rayft(job: Job) -> Ask:
+    import rayft
+
+    db = rayft.open(job.folder / "rayft", memory_limit_mib=job.memory_limit_mib)
+    fill(db, job)
+    return partial(rows_of, db)
 
 
 def load_ladybug(job: Job) -> Ask:
@@ -110,9 +128,9 @@ def measure(load: Callable[[Job], Ask], job: Job) -> dict[str, Timing]:
     return timings
 
 
-def in_new_process(load: Callable[[Job], Ask], job: Job) -> dict[str, Timing]:
+def in_new_process(call: Callable[..., T], *arguments: Any) -> T:
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as process:
-        return process.submit(measure, load, job).result()
+        return process.submit(call, *arguments).result()
 
 
 def report(ours: dict[str, Timing], theirs: dict[str, Timing]) -> None:
@@ -134,11 +152,56 @@ def report(ours: dict[str, Timing], theirs: dict[str, Timing]) -> None:
             )
 
 
+def load_and_close(job: Job) -> None:
+    import rayft
+
+    with rayft.open(job.folder / "data") as db:
+        fill(db, job)
+
+
+def best_times(job: Job, cores: set[int], is_served: bool) -> dict[str, Timing]:
+    """The statements on some cores, in ``rayft.open`` or on one server. Call in a new process."""
+    os.sched_setaffinity(0, cores)
+    import rayft
+
+    with ExitStack() as stack:
+        if is_served:
+            server = stack.enter_context(LocalCluster(keep=True, servers=1, root=job.folder))
+            db = stack.enter_context(rayft.connect(f"bolt://{server.addresses[0]}"))
+        else:
+            db = stack.enter_context(rayft.open(job.folder / "data"))
+        timings = {}
+        for name, text in STATEMENTS.items():
+            runs = [timed(partial(rows_of, db, text)) for _ in range(CORES_ROUNDS)]
+            assert all(rows == runs[0][1] for _, rows in runs), f"{name} has several answers"
+            timings[name] = Timing(min(seconds for seconds, _ in runs), 0, runs[0][1])
+        return timings
+
+
+def compare_cores(job: Job) -> None:
+    in_new_process(load_and_close, job)
+    every = os.sched_getaffinity(0)
+    for place, is_served in (("in process", False), ("on a server", True)):
+        one, many = (
+            in_new_process(best_times, job, cores, is_served) for cores in ({min(every)}, every)
+        )
+        print(f"| {place} | one core, ms | {len(every)} cores, ms | gain |\n|---|---:|---:|---:|")
+        gains = {name: one[name].seconds / many[name].seconds for name in STATEMENTS}
+        for name, gain in gains.items():
+            assert one[name].rows == many[name].rows, f"{name}: the answers differ"
+            times = " | ".join(f"{each[name].seconds * 1000:,.0f}" for each in (one, many))
+            print(f"| `{name}` | {times} | {gain:.2f} |")
+        long = [gain for name, gain in gains.items() if one[name].seconds > LONG_SECONDS]
+        mean = f"{statistics.geometric_mean(long):.2f}" if long else "none"
+        print(f"geometric mean of the gains of {len(long)} long statements: {mean}", flush=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--scale", type=float, default=0.3)
     parser.add_argument("--memory-limit", type=int, help="of Rayft, in MiB")
     parser.add_argument("--without-peer", action="store_true")
+    parser.add_argument("--cores", action="store_true", help="compare one core with all")
     arguments = parser.parse_args()
     network = Network(arguments.scale)
     nodes, links = network.nodes(), network.links()
@@ -149,8 +212,11 @@ def main() -> None:
         for name, table in (nodes | {kind: table for (kind, *_), table in links.items()}).items():
             pq.write_table(table, job.file(name))
         del nodes, links
-        ours = in_new_process(load_rayft, job)
-        report(ours, {} if arguments.without_peer else in_new_process(load_ladybug, job))
+        if arguments.cores:
+            compare_cores(job)
+            return
+        ours = in_new_process(measure, load_rayft, job)
+        report(ours, {} if arguments.without_peer else in_new_process(measure, load_ladybug, job))
 
 
 if __name__ == "__main__":
