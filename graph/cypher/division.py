@@ -208,7 +208,7 @@ class Division:
             self._learn(timer.seconds + run.workers_seconds, timer.elapsed)
             return True
         finally:
-            queue.close()
+            run.close()
         budget.release(budget.used_bytes - used_bytes)
         budget.check()
         if profile is not None:

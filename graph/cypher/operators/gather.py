@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Protocol
 
@@ -73,6 +73,13 @@ class Trial(Protocol):
     def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None: ...
 
 
+class _Flag:
+    is_set = False
+
+    def __call__(self) -> bool:
+        return self.is_set
+
+
 @dataclass(slots=True)
 class DividedRun:
     """What the gathers of one run share. It stands in the cache of the run's context."""
@@ -83,6 +90,13 @@ class DividedRun:
     trial: Trial | None  # None: the statement is divided whether that pays or not
     seconds: float  # that it has taken in one piece; 0 if that is not known
     workers_seconds: float = 0.0  # of processor time
+    stops: list[_Flag] = field(default_factory=list)  # of each gather
+
+    def close(self) -> None:
+        """Stop all parts, also those of a gather that an error above it has left suspended."""
+        for stop in self.stops:
+            stop.is_set = True
+        self.queue.close()
 
 
 class GatherOperator(Operator):
@@ -100,13 +114,6 @@ class GatherOperator(Operator):
             yield from gathering.rows()
         finally:
             gathering.stop_workers()
-
-
-class _Flag:
-    is_set = False
-
-    def __call__(self) -> bool:
-        return self.is_set
 
 
 class _Part:
@@ -159,6 +166,7 @@ class _Gathering:
         self.input, self._operator, self._execution = operator.input, operator, execution
         self.shared: DividedRun = execution.context.cache[DividedRun]
         self.is_stopped = _Flag()  # no worker is to go on
+        self.shared.stops.append(self.is_stopped)
         self._size = max(self.shared.queue.size, 1)
         self._caches: dict[str, dict[object, object]] = {}
         self._limits = structs.replace(

@@ -6,10 +6,11 @@ that a worker runs has a budget of its own, and holds its rows until the stateme
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sized
 from dataclasses import replace
 from typing import Any
 
+import numpy as np
 from msgspec import Struct, msgpack
 
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
@@ -22,7 +23,7 @@ from rayft.graph.errors import LimitError
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE
-from rayft.graph.values.vector import Chunk, IntArray
+from rayft.graph.values.vector import Chunk, IntArray, Kind
 
 __all__ = [
     "IdRange",
@@ -39,6 +40,7 @@ __all__ = [
 IdRange = tuple[int, int]
 # A part with more rows is left to the statement's own thread, which need not hold them.
 ROWS_BYTES_MAX = 16 << 20
+_SAMPLED_ROWS, _SAMPLED_LEVELS = 8, 3
 _PAGE_IDS = 1 << 17
 _END = 1 << 62
 
@@ -124,10 +126,6 @@ class Outcome(Struct):
     seconds: float  # of processor time
     measured: dict[int, Measured]  # for PROFILE
 
-    @property
-    def size_bytes(self) -> int:
-        return self.values_bytes + sum(map(chunk_bytes, self.rows))
-
     def encode(self) -> bytes:
         """Raises ``GraphError`` or ``ValueError`` if a value cannot be sent."""
         rows = [pack_chunk(chunk) for chunk in self.rows]
@@ -160,9 +158,29 @@ class PartRun:
         rows, size_bytes = [], 0
         for chunk in in_range(operator, self._execution, ids):
             rows.append(chunk)
-            size_bytes += chunk_bytes(chunk)
-            budget.charge(chunk_bytes(chunk))
+            budget.charge(more := _weighed_bytes(chunk))
+            size_bytes += more
             if size_bytes > ROWS_BYTES_MAX:
                 raise LimitError("A part has more rows than a worker holds.")
         measured = {} if profile is None else profile.operators
         return Outcome(rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured)
+
+
+def _weighed_bytes(chunk: Chunk) -> int:
+    """The memory of a chunk with its strings and lists, by a sample of them.
+
+    Stored values are not counted when they are read, since a run in one piece passes them on.
+    """
+    rows = np.arange(0, chunk.length, chunk.length // _SAMPLED_ROWS + 1)
+    columns = [vector for vector in chunk.columns.values() if vector.kind >= Kind.STRING]
+    values = [value for vector in columns for value in vector.take(rows).data.tolist()]
+    sampled = sum([_value_bytes(value, _SAMPLED_LEVELS) for value in values])
+    return chunk_bytes(chunk) + sampled * chunk.length // len(rows)
+
+
+def _value_bytes(value: Any, levels: int) -> int:
+    if type(value) is dict and levels:
+        return sum([64 + _value_bytes(item, levels - 1) for item in value.values()])
+    if type(value) is list and value and levels:
+        return len(value) * (16 + _value_bytes(value[0], levels - 1))
+    return len(value) if isinstance(value, Sized) else 0

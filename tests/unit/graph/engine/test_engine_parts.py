@@ -150,6 +150,34 @@ def test_a_part_with_many_rows_is_streamed_by_the_statement(graph, monkeypatch):
     assert rows == graph.run(text) and shown["Gather"]["Workers"]["statement"]["Parts"] == 1
 
 
+@pytest.mark.parametrize("value", ["[x IN range(1, 300) | x / 2.0]", "apoc.text.repeat('x', 4000)"])
+def test_a_worker_does_not_hold_many_large_stored_values(graph, monkeypatch, value):
+    graph.run(f"MATCH (a:A) SET a.large = {value}")
+    monkeypatch.setattr(parts, "ROWS_BYTES_MAX", 10_000)
+    workers = ShuffledWorkers(graph.root, fates=["here"])
+    rows, shown = _profiled(graph, "MATCH (a:A) RETURN a.large", workers)
+    assert len(rows) == 200 and set(shown["Gather"]["Workers"]) == {"statement"}
+
+
+def test_parts_stop_when_a_step_above_them_fails(graph):
+    class InOrder(ShuffledWorkers):
+        def put(self, part):
+            self.waiting.append(part)
+            self.done.append(part)
+
+        def take(self, timeout_seconds):
+            self.waiting[0].run("thread")
+            return [self.waiting.pop(0)]
+
+    workers = InOrder(graph.root)
+    with pytest.raises(GraphError) as kept:
+        _result(
+            graph, PARALLEL + "MATCH (a:A) WITH DISTINCT a.i AS i RETURN 1 / (i - 9)", workers
+        ).rows()
+    workers.done[-1].run("late")
+    assert kept.value and workers.done[-1].outcome() is None
+
+
 def test_parts_count_towards_the_memory_of_their_statement(graph):
     text = "MATCH (a:A) UNWIND range(1, 500) AS x RETURN x ORDER BY x"
     with pytest.raises(LimitError, match="memory budget"):
