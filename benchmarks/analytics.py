@@ -9,7 +9,8 @@ each statement three times. The best elapsed time counts, and the answers must b
 makes a small write, and answers once more. This needs Linux.
 
 With ``--cores``, Rayft answers on one core and on all, in process and as a server, five times each.
-The mean gain is that of the statements which take over half a second on one core.
+The mean gain is that of the statements which take over half a second on one core. It also times a
+lookup beside a long statement, which ``rand()`` keeps in one piece for comparison.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ import statistics
 import tempfile
 import time
 from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
 from contextlib import ExitStack
 from functools import partial
 from pathlib import Path
@@ -44,6 +45,7 @@ CREATE (n:Message {id: -1, content: 'new', browser: 'new', length: 1, day: 1}),
   (t)<-[:HAS_TAG]-(n)-[:REPLY_OF]->(m)
 """
 UNDO = "MATCH (n:Message {id: -1}), (f:Forum {id: -1}) DETACH DELETE n, f"
+LOOKUP = "MATCH (p:Person {id: 7}) RETURN p.name"
 
 T = TypeVar("T")
 Ask = Callable[[str], list[list[Any]]]
@@ -175,7 +177,28 @@ def best_times(job: Job, cores: set[int], is_served: bool) -> dict[str, Timing]:
             runs = [timed(partial(rows_of, db, text)) for _ in range(CORES_ROUNDS)]
             assert all(rows == runs[0][1] for _, rows in runs), f"{name} has several answers"
             timings[name] = Timing(min(seconds for seconds, _ in runs), 0, runs[0][1])
+        if len(cores) > 1:
+            whole = STATEMENTS["like_alike"].replace("RETURN", "WITH") + " RETURN n, rand()"
+            for way, text in (("in one piece", whole), ("in parts", STATEMENTS["like_alike"])):
+                print(f"a lookup beside `like_alike` {way}: {lookups_beside(db, text)}", flush=True)
         return timings
+
+
+def lookups_beside(db: Any, text: str) -> str:
+    """The latency of a small statement while a long one runs."""
+    lookup, seconds = partial(rows_of, db, LOOKUP), list[float]()
+    for _ in range(100):
+        lookup()
+    with ThreadPoolExecutor(1) as other:
+        running = other.submit(lambda: [rows_of(db, text) for _ in range(ROUNDS)])
+        while not running.done() or len(seconds) < 2:
+            seconds.append(timed(lookup)[0])
+            time.sleep(0.002)
+        running.result()
+    percentiles = statistics.quantiles(seconds, n=100, method="inclusive")
+    return (
+        f"median {percentiles[49] * 1000:.2f} ms, 99th percentile {percentiles[98] * 1000:.2f} ms"
+    )
 
 
 def compare_cores(job: Job) -> None:
