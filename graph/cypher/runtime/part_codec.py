@@ -7,7 +7,6 @@ whatever the store's own encoding has to describe, such as a date.
 
 from __future__ import annotations
 
-from dataclasses import is_dataclass
 from enum import Enum
 from types import ModuleType
 from typing import Any
@@ -142,7 +141,7 @@ def unpack_tree(packed: Any, classes: dict[str, type]) -> Any:
     kind: Any = classes.get(name)
     if isinstance(fields, str) and fields in getattr(kind, "__members__", ()):
         return kind[fields]
-    if not is_dataclass(kind) or type(fields) is not dict or tuple(fields) != field_names(kind):
+    if kind is None or type(fields) is not dict or tuple(fields) != field_names(kind):
         raise ValueError(f"a plan has an unknown {name}")
     return kind(**{key: unpack_tree(value, classes) for key, value in fields.items()})
 
