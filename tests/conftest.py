@@ -98,6 +98,16 @@ def operators_only(monkeypatch):
     monkeypatch.setattr(Engine, "code_generation", NEVER)
 
 
+@pytest.fixture
+def lone_surrogates(monkeypatch):
+    """For tests of stored strings: writes take lone surrogates, which released data may have."""
+    from rayft.graph.storage import write_set
+    from rayft.graph.storage.base import keys
+
+    for module in (keys, write_set):
+        monkeypatch.setattr(module, "utf8_bytes", lambda s: len(s.encode("utf-8", "surrogatepass")))
+
+
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config, log):
     from xdist.scheduler import LoadFileScheduling

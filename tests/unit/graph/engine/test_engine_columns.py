@@ -17,7 +17,7 @@ from rayft.graph.engine import QueryLimits
 from rayft.graph.storage.cells import columns
 from rayft.graph.storage.cells.stored_values import StoredValues
 
-pytestmark = pytest.mark.usefixtures("operators_only")
+pytestmark = pytest.mark.usefixtures("operators_only", "lone_surrogates")
 
 
 @pytest.fixture(autouse=True)

@@ -41,6 +41,8 @@ from rayft.graph.storage.writes.compaction import compact
 from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore, Held
 
+pytestmark = pytest.mark.usefixtures("lone_surrogates")
+
 NODES = 13_000
 
 

@@ -32,6 +32,8 @@ from rayft.graph.values.temporal.values import named_zone
 from rayft.graph.values.temporal.wide_dates import make_date
 from rayft.graph.values.vector import Vector
 
+pytestmark = pytest.mark.usefixtures("lone_surrogates")
+
 INTEGERS = [0, 1, -1, 2, 255, 256, -256, 2**53, 2**53 + 1, -(2**53) - 1, 2**63 - 1, -(2**63)]
 FLOATS = [0.0, -0.0, 1.0, 1.5, -1.5, 5e-324, 2.0**53, 2.0**63, math.inf, -math.inf, math.nan]
 STRINGS = ["", "a", "a\0", "a\1", "ab", "b", "é", "\ud800", "\U0010ffff"]
