@@ -77,6 +77,7 @@ class Transaction:
         "_declined",
         "_engine",
         "_explicit",
+        "_has_schema",
         "_limits",
         "_loans",
         "_now",
@@ -135,6 +136,7 @@ class Transaction:
         self.code_generation: Policy | None = None
         self.read_only = read_only
         self.write_set = WriteSet([], [])
+        self._has_schema = False  # as ``write_set`` would say, after a look at all its steps
         self._counted: list[Counters] = []  # of each statement that has written
         self.failed = False
         self._allocator = allocator
@@ -289,7 +291,7 @@ class Transaction:
         writes = prepared.kind == "write"
         if self.failed or not prepared.may_batch or prepared.shape.pieces or self.base.dangling:
             return None
-        if writes and (self.read_only or (self.write_set.steps and self.write_set.has_schema)):
+        if writes and (self.read_only or self._has_schema):
             return None
         if prepared.literals:
             parameters = {**parameters, **prepared.literals}
@@ -470,7 +472,7 @@ class Transaction:
         plan = None if prepared.mode is Mode.RUN else lambda: _schema_plan(prepared)
         if prepared.mode is Mode.EXPLAIN:
             return Result((), iter(()), prepared.query_type, None, plan)
-        if not self.write_set.empty and not self.write_set.has_schema:
+        if not self.write_set.empty and not self._has_schema:
             raise GraphError(
                 "A transaction that has written data cannot change indexes or constraints; use"
                 " a transaction of its own.",
@@ -510,7 +512,8 @@ class Transaction:
                     " a transaction of its own.",
                     code=SCHEMA_AFTER_WRITE,
                 )
-        elif self.write_set.has_schema:
+            self._has_schema = True
+        elif self._has_schema:
             raise GraphError(
                 "A transaction that has changed indexes or constraints cannot write data; use"
                 " a transaction of its own.",

@@ -19,6 +19,7 @@ from rayft.actors.raft.ready import RefusalReason
 from rayft.bolt.records import decode_records
 from rayft.graph.cypher.codegen import policy
 from rayft.graph.storage.store import Root
+from rayft.graph.storage.write_set import WriteSet
 
 WAITS = "waits"
 
@@ -364,6 +365,14 @@ def test_a_move_applies_only_what_was_written_since_the_last_one(monkeypatch: An
         assert bench.answer(bench.send(one, add(node))) == [[1 + (node % 20 == 0)]]
     assert sum(steps) < 2 * 200
     assert bench.answer(bench.send(one, "MATCH (n:N) RETURN sum(n.x)")) == [[210]]
+
+
+def test_a_statement_does_not_look_at_the_writes_before_it(bench: Bench, monkeypatch: Any) -> None:
+    one, seen, has_schema = bench.open(*[add(1)] * 20), [0], WriteSet.has_schema.fget
+    counted = property(lambda self: seen.append(len(self.steps)) or has_schema(self))
+    monkeypatch.setattr(WriteSet, "has_schema", counted)
+    assert bench.answer(bench.send(one, add(1))) == [[21]]
+    assert max(seen) <= 1
 
 
 @pytest.mark.parametrize(
