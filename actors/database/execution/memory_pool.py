@@ -18,7 +18,7 @@ stopped. A loan ends when its statement's objects are freed, which is when the m
 measured twice a second, by a *sweep*.
 
 Each sweep first returns freed pages to the operating system, unless the server is at work and far
-below its limit. In a user's program it does so only after large statements, checkpoints and growth.
+below its limit. In a user's program it does so only after checkpoints and after growth.
 It collects garbage if there is a sign of some. Both chores are kept to a part of the time, a larger
 one when memory is short.
 """
@@ -82,6 +82,8 @@ _DECODED_PER_BYTE = 12
 _AMPLE_PART = 0.125
 # A user's program has freed pages of its own, which stay until the process has grown by this.
 _PROGRAM_GROWTH_BYTES = 32 * _MIB
+# They also stay for so long after a large query. The next one would fault them in again.
+_QUERIED_SECONDS = 1.0
 # An uncommitted change of one entity.
 _STEP_BYTES = 512
 # A transaction that holds less, and is younger, is not closed to make room.
@@ -206,6 +208,7 @@ class MemoryPool:
         self._quiet = 0, 0  # resident bytes and ``log_bytes``, when no statement held memory
         self._collected = -inf, 0, 0  # time, ``log_bytes`` and ``stopped``, when memory was short
         self._swept_log_bytes = 0
+        self._has_freed = False
         self._least_bytes = process.resident_bytes()  # since freed pages were last returned
         self._peak_bytes = 0  # the most resident bytes at a sweep, since they were last halved
 
@@ -367,12 +370,13 @@ class MemoryPool:
     # ----------------------------------------------------------------- from time to time
 
     def _return_pages(self) -> None:
+        self._has_freed = False
         self._process.trim()
         self._least_bytes = self.resident_bytes()
 
     def note_freed(self) -> None:
         """Have a later sweep return freed pages, also in a user's program."""
-        self._trim.due = True
+        self._has_freed = True
 
     def release(self) -> None:
         """Return all memory that is not in use, however long that takes."""
@@ -391,18 +395,25 @@ class MemoryPool:
         rest_times = _REST_TIMES_WHEN_SHORT if is_short else _REST_TIMES
         self._collect.due |= self._suspects_garbage(resident, is_short)
         self._collect.run(rest_times)
+        is_written = log_bytes != self._swept_log_bytes
         if self.has_program:
-            self._least_bytes = min(self._least_bytes, resident)
-            self._trim.due |= is_short or resident > self._least_bytes + _PROGRAM_GROWTH_BYTES
+            self._trim.due = is_short or self._has_pages_to_return(resident, is_written)
             rest_times = min(rest_times, _REST_TIMES_IN_PROGRAM)
         else:
-            is_idle = log_bytes == self._swept_log_bytes and not self._loans
+            is_idle = not is_written and not self._loans
             self._trim.due = is_idle or resident > _AMPLE_PART * self.limit_bytes
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
         self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
+
+    def _has_pages_to_return(self, resident: int, is_written: bool) -> bool:
+        """Whether a user's program may hold many freed pages that no query is about to use."""
+        self._least_bytes = min(self._least_bytes, resident)
+        is_queried = bool(self._loans) or self._clock() - self._measured_at < _QUERIED_SECONDS
+        has_grown = resident > self._least_bytes + _PROGRAM_GROWTH_BYTES
+        return self._has_freed or (has_grown and (is_written or not is_queried))
 
     def _suspects_garbage(self, resident: int, is_short: bool) -> bool:
         """Whether cycles of references, or Python's lists of free objects, may hold much memory."""

@@ -281,7 +281,11 @@ def test_a_program_keeps_its_freed_pages_until_it_grows(freed_mib: int, kept_mib
     memory = cluster.leader().memory
     memory.has_program = True
     cluster.pass_time(2.0)
+    loan = cluster.leader().machine.executor.memory.borrow(None)
     memory.freed_mib = freed_mib
+    cluster.pass_time(2.0)
+    assert memory.freed_mib == freed_mib
+    del loan
     cluster.pass_time(2.0)
     assert memory.freed_mib == kept_mib
 
