@@ -195,9 +195,12 @@ class Coordinator:
                 self._send(address)
 
     def _run_here(self, part: Part) -> None:
+        def done(seconds: float, elapsed: float) -> None:
+            inbox.put((part, seconds, elapsed))
+
         inbox = self._inbox
         self._running_here += 1
-        self._threads.submit(partial(_run, part), lambda *times: inbox.put((part, *times)))
+        self._threads.submit(partial(_run, part), done)
 
     def _send(self, address: Address) -> None:
         """Send the first waiting part to a helper, or find that no part can be sent."""
