@@ -57,7 +57,7 @@ def export(arguments: Sequence[str]) -> int:
     is_flag=True,
     help="CSV: leave text as it is that a spreadsheet would run as a formula.",
 )
-@click.option("--force", is_flag=True, help="Replace TARGET, if it is a file or an export.")
+@click.option("--force", is_flag=True, help="Replace TARGET, with all that it holds.")
 @database_option
 def _export(
     target: Path,
@@ -133,7 +133,7 @@ def _new(target: Path, force: bool) -> Iterator[Path]:
         yield target
         return
     try:
-        check_target(target, force, "add --force")
+        check_target(target, force, "add --force", force=force)
     except OSError as error:
         raise Failed(str(error)) from None
     try:

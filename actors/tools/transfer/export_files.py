@@ -37,18 +37,20 @@ def form_of(target: Path) -> str | None:
     return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
 
 
-def check_target(target: Path, replace: bool, way_to_replace: str) -> None:
+def check_target(target: Path, replace: bool, way_to_replace: str, *, force: bool = False) -> None:
     """Refuse a target that an export must not take the place of.
 
-    Raises ``FileNotFoundError`` if its folder is missing. Raises ``FileExistsError`` for a folder
-    with other files than an export's, and without ``replace`` for anything but an empty folder.
+    Raises ``FileNotFoundError`` if its folder is missing. Raises ``FileExistsError`` without
+    ``replace`` for anything but an empty folder, and without ``force`` for a folder with other
+    files than an export's.
     """
     if not target.parent.is_dir():
         raise FileNotFoundError(f"the folder {target.parent} does not exist")
     if target.is_dir():  # it is removed, with all that it holds
         if target.samefile("."):
             raise FileExistsError(f"{target} is the working directory; name a folder in it")
-        if other := next((one for one in target.iterdir() if not is_export_file(one)), None):
+        other = next((one for one in target.iterdir() if not is_export_file(one)), None)
+        if other and not force:
             raise FileExistsError(
                 f"{target} has files that are no export, such as {other.name}; choose another name"
             )

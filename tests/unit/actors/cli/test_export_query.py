@@ -28,15 +28,21 @@ def test_values_of_all_kinds(tmp_path, form) -> None:
     assert ours.read_bytes() == expected.read_bytes()
 
 
-def test_force_replaces_an_export_but_no_folder_of_the_user(tmp_path, monkeypatch, capsys) -> None:
+def test_only_force_replaces_a_folder_of_the_user(tmp_path, monkeypatch, capsys) -> None:
     monkeypatch.chdir(tmp_path)
     with rayft.open() as db:
         db.query("CREATE (:A)")
-        forced = ["--force", "-a", db.serve()]
-        assert [export(["graph", *forced]) for _ in range(2)] == [0, 0]
+        address = ["-a", db.serve()]
+        assert export(["graph", *address]) == 0
         (own := tmp_path / "graph" / "customers.csv").write_text("mine")
-        refusals = {"graph": "such as customers.csv", ".": "working", "no/graph": "does not exist"}
-        for target, reason in refusals.items():
-            assert export([target, *forced]) == 1
+        refusals = {
+            ("graph",): "such as customers.csv",
+            (".", "--force"): "working",
+            ("no/graph", "--force"): "does not exist",
+        }
+        for arguments, reason in refusals.items():
+            assert export([*arguments, *address]) == 1
             assert reason in capsys.readouterr().err
-    assert own.read_text() == "mine"
+        assert own.read_text() == "mine"
+        assert export(["graph", "--force", *address]) == 0  # as in every release
+    assert not own.exists()
