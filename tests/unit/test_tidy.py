@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache
+from itertools import repeat
 from pathlib import Path
 
 import pytest
@@ -399,6 +400,65 @@ def test_folders_are_small_and_say_what_they_hold() -> None:
     texts = {source.path: source.text for source in files()}
     silent = [f for f in modules if ast.get_docstring(_parsed(texts[f"{f}/__init__.py"])) is None]
     assert silent == []
+
+
+# Callbacks that are assigned to another object in ``actors/database`` and ``actors/launch``.
+ASSIGNED_CALLBACKS = {
+    "on_view": "how one request goes on, which is known only when it is dispatched",
+    "on_reply": "likewise",
+    "error": "why one loan of memory was stopped",
+    "close": "a client gets its transport only when asyncio has made the connection",
+    "has_room": "a setting of the process, which has no constructor",
+    "may_fill_index": "likewise",
+}
+
+
+def assigned_callbacks(sources: Iterable[Source]) -> dict[str, str]:
+    """The attributes of other objects that are given a function, each with one such place.
+
+    An attribute takes a function if a class declares it so, or if it is given a lambda or partial.
+    """
+    declared, assigned = set(), []
+    for source in sources:
+        for node in _mutable_statements(source.tree):
+            if isinstance(node, ast.AnnAssign) and "Callable[" in ast.unparse(node.annotation):
+                declared.add(ast.unparse(node.target).removeprefix("self."))
+            elif isinstance(node, ast.Assign):
+                assigned += [(source.path, *pair) for pair in _assignments(node)]
+    return {
+        target.attr: f"{path}:{target.lineno}"
+        for path, target, value in assigned
+        if isinstance(target, ast.Attribute) and ast.unparse(target.value) != "self"
+        if target.attr in declared or re.match(r"lambda\b|partial\(", ast.unparse(value))
+    }
+
+
+def _mutable_statements(tree: ast.AST) -> Iterator[ast.AST]:
+    """All statements but those of classes whose fields cannot be assigned."""
+    for node in ast.iter_child_nodes(tree):
+        head = [*node.bases, *node.decorator_list] if isinstance(node, ast.ClassDef) else []
+        is_frozen = any(re.search("frozen=True|NamedTuple", ast.unparse(one)) for one in head)
+        if not (is_frozen or isinstance(node, ast.expr)):
+            yield node
+            yield from _mutable_statements(node)
+
+
+def _assignments(node: ast.Assign) -> Iterator[tuple[ast.expr, ast.expr]]:
+    for target in node.targets:
+        targets = target.elts if isinstance(target, ast.Tuple) else [target]
+        is_paired = isinstance(target, ast.Tuple) and isinstance(node.value, ast.Tuple)
+        yield from zip(targets, node.value.elts if is_paired else repeat(node.value), strict=False)
+
+
+@pytest.mark.extended
+def test_no_object_is_finished_by_assigning_it_a_callback() -> None:
+    """An object is whole when it is made: its constructor takes what it calls."""
+    places = ("actors/database/", "actors/launch/")
+    found = assigned_callbacks(source for source in files() if source.path.startswith(places))
+    assert {name: at for name, at in found.items() if name not in ASSIGNED_CALLBACKS} == {}
+    assert ASSIGNED_CALLBACKS.keys() - found.keys() == set()
+    breach = "class A:\n  f: Callable[[], int]\na.f = g\na.n, a.h = 1, lambda: 1\nself.f = g"
+    assert list(assigned_callbacks([Source("actors/x.py", breach)])) == ["f", "h"]
 
 
 def test_files_of_tests_have_names_of_their_own() -> None:

@@ -163,15 +163,11 @@ class Assembly(Keeper):
         self.submit = mailbox.machine.submit
         self._around = surroundings
         self._leader_logged = -1  # the last that the log has
-        self._announced: Any = None
-        self._readers_announced: Any = None
-        self._unheard_announced: Any = None
+        self._told: dict[Callable[..., None], tuple[Any, ...]] = {}  # the last news of each kind
         self._unheard_due = False  # once for each sweep, since it takes some time to find out
         self._reporting = threading.Lock()  # of damage, which two threads may find at once
         self._repairer: Repairer | None = None  # until the directory has been opened
-        unarchived = self._open()
-        self._build(inform)
-        self.server.unarchived = unarchived
+        self._build(inform, self._open())
         self._repairer = self.upkeep.repairer
         write_pulse, interval_ms = surroundings.write_pulse, settings.heartbeat_interval_ms
         self._stalls = StallDetector(self.core, interval_ms, write_pulse) if write_pulse else None
@@ -373,9 +369,8 @@ class Assembly(Keeper):
             fields["campaign"] = False
         return CoreConfig(settings.server_id, settings.voters, **fields)
 
-    def _build(self, inform: Callable[[Request], Reply]) -> None:
+    def _build(self, inform: Callable[[Request], Reply], unarchived: RaftLog | None) -> None:
         settings, around, mailbox = self.settings, self._around, self.mailbox
-        identity = self.directory.identity
         self.parts, self.relay = self._build_parts()
         self.executor = Executor(
             self.parts.within(around),
@@ -423,7 +418,7 @@ class Assembly(Keeper):
         self.fleet = Fleet(
             self.machine, self.core, self.snapshots, launcher, reply, around.cores, self.relay
         )
-        self._build_loop(identity)
+        self._build_loop(self.directory.identity, unarchived)
         self.dispatcher = Dispatcher(self.machine, inform, self.fleet)
 
     def _build_parts(self) -> tuple[Exchange, Relay]:
@@ -456,7 +451,7 @@ class Assembly(Keeper):
             return QuarantinedMachine
         return WitnessMachine if self.is_witness else StateMachine
 
-    def _build_loop(self, identity: Identity) -> None:
+    def _build_loop(self, identity: Identity, unarchived: RaftLog | None) -> None:
         settings = self.settings
         self.sender = Sender(
             settings.server_id,
@@ -490,6 +485,7 @@ class Assembly(Keeper):
             self._links,
             self.sender,
             administrator=self.administrator,
+            unarchived=unarchived,
             dismiss=self._around.dismiss,
             become=self._become,
             on_parts=self.relay.deliver,
@@ -601,7 +597,7 @@ class Assembly(Keeper):
 
     def announce_again(self) -> None:
         """Have the leader announced after the next event even if unchanged, for a new gateway."""
-        self._announced = self._readers_announced = self._unheard_announced = None
+        self._told = {}
 
     def sweep(self) -> None:
         """Do the periodic work: drop requests that waited too long, and report connections."""
@@ -625,24 +621,24 @@ class Assembly(Keeper):
             unapplied = self.core.commit_index - self.core.applied_index
             self.post(SendNote(leader, Connected(self._links.connected(), unapplied)))
 
+    def _tell(self, tell: Callable[..., None], *news: Any) -> bool:
+        """Tell the gateways something unless they know it, and return whether it was new."""
+        told = self._told  # ``announce_again`` may replace it meanwhile
+        if is_new := told.get(tell) != news:
+            told[tell] = news
+            tell(*news)
+        return is_new
+
     def _announce(self) -> None:
-        core = self.core
-        news = (core.term, core.leader, int(core.role))
-        if news != self._announced:
-            self._announced = news
+        core, own = self.core, (self.server_id, self.sender.incarnation)
+        if self._tell(self._links.announce, *own, core.term, core.leader, int(core.role)):
             self._log_leader()
-            self._links.announce(self.settings.server_id, self.sender.incarnation, *news)
             self._tell_connected()
         if core.role is Role.LEADER:
-            readers = (core.term, self.administrator.readers)
-            if readers != self._readers_announced:
-                self._readers_announced = readers
-                self._around.tell_readers(*readers)
+            self._tell(self._around.tell_readers, core.term, self.administrator.readers)
             if self._unheard_due:
-                self._unheard_due, unheard = False, (core.term, self.administrator.unheard)
-                if unheard != self._unheard_announced:
-                    self._unheard_announced = unheard
-                    self._around.tell_unheard(*unheard)
+                self._unheard_due = False
+                self._tell(self._around.tell_unheard, core.term, self.administrator.unheard)
         elif core.removed:
             self._around.removed()
 

@@ -186,13 +186,14 @@ class RaftServer:
         sender: envelope.Sender,
         *,
         administrator: Administrator,
+        unarchived: RaftLog | None = None,
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
         on_parts: Callable[[PartNote], None] = lambda note: None,
         post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:
         self.core = core
-        self.unarchived: RaftLog | None = None  # see ``committed_entries.unarchived_log``
+        self.unarchived = unarchived  # see ``committed_entries.unarchived_log``
         self._become, self._on_parts, self._post = become, on_parts, post
         self._log = log
         self._machine = machine
