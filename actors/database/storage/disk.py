@@ -203,7 +203,8 @@ class _Mapping:
 def release_pages(file: MappedFile) -> None:
     """Take a file's pages out of this process. A read takes them from the page cache again."""
     if isinstance(mapping := file.view.obj, mmap.mmap):
-        mapping.madvise(mmap.MADV_DONTNEED)
+        with suppress(OSError):  # the program has locked its pages in memory
+            mapping.madvise(mmap.MADV_DONTNEED)
 
 
 class FileDisk:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import os
+import re
+import sys
 from pathlib import Path
 
 import pytest
 
 from rayft.actors.base.errors import DiskFailure
 from rayft.actors.database.storage.data_directory import DataDirectory
-from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.database.storage.disk import FileDisk, release_pages
 
 
 def no_space(*_: object) -> int:
@@ -163,3 +165,18 @@ def test_each_new_directory_is_durable(tmp_path: Path, monkeypatch: pytest.Monke
     synced.clear()
     DataDirectory.open(tmp_path / "data" / "server_1", 1).close()
     assert tmp_path not in synced
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc")
+def test_released_pages_leave_the_process_and_can_be_read_again(tmp_path: Path) -> None:
+    data = bytes(range(256)) * 1_024
+    (tmp_path / "blocks").write_bytes(data)
+    file = FileDisk(tmp_path).map("blocks")
+
+    def resident_bytes() -> int:
+        entry = Path("/proc/self/smaps").read_text().partition(str(tmp_path / "blocks"))[2]
+        return 1_024 * int(re.findall(r"Rss: +(\d+)", entry)[0])
+
+    assert file.view == data and resident_bytes() == len(data)
+    release_pages(file)
+    assert resident_bytes() == 0 and file.view == data
