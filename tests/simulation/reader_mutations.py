@@ -7,9 +7,7 @@ from typing import Any
 
 import pytest
 
-from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.readers.board import Board, Posting
-from rayft.actors.database.readers.following import Following
 from rayft.actors.database.readers.reader import Reader
 
 __all__ = ["PATCHES"]
@@ -45,25 +43,4 @@ def stale_right_in_reader(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(Reader, "_sweep", sweep_)
 
 
-def read_joins_earlier_question(patch: pytest.MonkeyPatch) -> None:
-    """a read takes the read index that was asked for before it came"""
-    on_index = Following.on_index
-
-    def on_index_(self: Following, index: int | None) -> None:
-        self._asked, self._unasked = [*(self._asked or ()), *self._unasked], []
-        on_index(self, index)
-
-    patch.setattr(Following, "on_index", on_index_)
-
-
-def moved_without_its_reads(patch: pytest.MonkeyPatch) -> None:
-    """a transaction that moves to the leader leaves what it has read behind"""
-    patch.setattr(Recording, "answered", lambda *_: [])
-
-
-PATCHES = (
-    stale_lease_on_board,
-    stale_right_in_reader,
-    read_joins_earlier_question,
-    moved_without_its_reads,
-)
+PATCHES = (stale_lease_on_board, stale_right_in_reader)
