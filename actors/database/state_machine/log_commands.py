@@ -97,30 +97,17 @@ _KIND_TIMED = 12
 _KIND_IN_DATABASES = 15
 _KIND_STAGED = 22
 _KIND_RESTORED_BRANCHES = 23
-_TIMED = 12
-_KIND_ARCHIVED = 13
-_KIND_LANGUAGE = 14
-_KIND_IN_DATABASES = 15
-_KIND_DATABASES = 16
-_KIND_DIGESTS_ASKED = 17
-_KIND_RESTORED_IN = 18
-_KIND_RESTORED_ANEW = 30
-_KIND_MERGED = 19
-_KIND_PAST = 20
-_KIND_STAGED_PART = 21
-_KIND_STAGED = 22
-_KIND_RESTORED_BRANCHES = 23
-_KIND_STANDBY = 24
 _TIMED = bytes((VERSION, _KIND_TIMED))  # how a payload with a time begins
 _STAGED = bytes((VERSION, _KIND_STAGED))
-_WHOLE_TRANSACTIONS = tuple(
-    bytes((VERSION, kind)) for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES)
+_TRANSACTIONS = tuple(
+    bytes((VERSION, kind))
+    for kind in (_KIND_TRANSACTIONS, _KIND_NAMED, _KIND_IN_DATABASES, _KIND_STAGED)
 )
-_TRANSACTIONS = (*_WHOLE_TRANSACTIONS, _STAGED)
 # The format that a kind of entry came with. All servers read the kinds that are not here.
 FIRST_FORMATS = {23: formats.BACKUP_MANIFESTS, 24: formats.STANDBY_REPORTS, 30: formats.REPAIR}
 _HEAD = struct.Struct("<BB")
 _COUNT = struct.Struct("<I")
+_COUNTED = struct.Struct("<BBI")
 _ID = struct.Struct("<QQQ")
 _NAME = struct.Struct("<BB")
 _TIME = struct.Struct("<BBQ")
@@ -483,8 +470,10 @@ def decode(payload: bytes, newest: int = formats.NEWEST) -> Command:
                 f"a log entry has format {version}, this version reads format {VERSION}: "
                 "upgrade this server"
             )
-        if FIRST_FORMATS.get(kind, 1) <= newest and (kind in _DECODERS or kind in _LAYOUTS):
-            return _DECODERS.get(kind, _decode_fields)(payload)
+        if payload.startswith(_TRANSACTIONS):
+            return _decode_transactions(payload)
+        if FIRST_FORMATS.get(kind, 1) <= newest and class_of(payload[: _HEAD.size]):
+            return (_decode_fields if kind in _LAYOUTS else _decode_restored_branches)(payload)
     except (struct.error, ValueError, IndexError, MsgspecError) as error:
         raise CorruptionError(f"a log entry is damaged: {error}") from error
     raise CorruptionError(f"a log entry has unknown kind {kind}: upgrade this server")
@@ -580,30 +569,6 @@ def _decode_fields(payload: bytes) -> Any:
     return of(**values)
 
 
-def _decode_in_databases(payload: bytes) -> Transactions:
-    (count,) = _COUNT.unpack_from(payload, _HEAD.size)
-    offset = _HEAD.size + _COUNT.size
-    numbers = struct.unpack_from(f"<{count}I", payload, offset)
-    offset += count * _COUNT.size
-    _, kind = _HEAD.unpack_from(payload, offset)
-    if kind not in (_KIND_NAMED, _KIND_TRANSACTIONS):
-        raise CorruptionError("a log entry is damaged: it holds no transactions")
-    offset += _HEAD.size
-    named = kind == _KIND_NAMED
-    found = _decode_named(payload, offset) if named else _transactions_from(payload, offset, ())
-    if len(found.write_sets) != count:
-        raise CorruptionError("a log entry is damaged: a write set has no database")
-    return Transactions(found.ids, found.write_sets, found.names, numbers)
-
-
-def _decode_staged(payload: bytes) -> Transactions:
-    size, rest = _SIZED.unpack_from(payload)[2], payload[_SIZED.size :]
-    found = decode(rest) if rest.startswith(_WHOLE_TRANSACTIONS) else None
-    if not isinstance(found, Transactions) or found.write_sets[:1] != (b"",) or not size:
-        raise CorruptionError("a log entry is damaged: it has no place for a staged write set")
-    return replace(found, staged_bytes=size)
-
-
 def _decode_restored_branches(payload: bytes) -> RestoreEnded:
     start = _HEAD.size + _COUNT.size
     end = start + _COUNT.unpack_from(payload, _HEAD.size)[0]
@@ -614,34 +579,38 @@ def _decode_restored_branches(payload: bytes) -> RestoreEnded:
     return replace(ended, branches=branches)
 
 
-def _decode_named(payload: bytes, offset: int = _HEAD.size) -> Transactions:
-    (count,) = _COUNT.unpack_from(payload, offset)
-    offset += _COUNT.size
-    names: list[Named] = []
-    for _ in range(count):
-        done, length = _NAME.unpack_from(payload, offset)
-        offset += _NAME.size + length
-        name = payload[offset - length : offset]
-        if done > 1 or not name or offset > len(payload):
-            raise CorruptionError("a log entry is damaged: a transaction's name is none")
-        names.append(Named(name, bool(done)))
-    if not names:
-        raise CorruptionError("a log entry is damaged: it lacks the names it announces")
-    return _transactions_from(payload, offset, tuple(names))
-
-
 def _decode_transactions(payload: bytes) -> Transactions:
-    return _transactions_from(payload, _HEAD.size, ())
-
-
-def _transactions_from(payload: bytes, offset: int, names: tuple[Named, ...]) -> Transactions:
-    (count,) = _COUNT.unpack_from(payload, offset)
-    offset += _COUNT.size
+    """Read the optional parts in the order in which ``encode_transactions`` writes them."""
+    offset = staged_bytes = 0
+    numbers: tuple[int, ...] | None = None
+    if is_staged := payload.startswith(_STAGED):
+        staged_bytes, offset = _SIZED.unpack_from(payload)[2], _SIZED.size
+    version, kind, count = _COUNTED.unpack_from(payload, offset)
+    if kind == _KIND_IN_DATABASES:
+        numbers = struct.unpack_from(f"<{count}I", payload, offset + _COUNTED.size)
+        offset += _COUNTED.size + count * _COUNT.size
+        _, kind, count = _COUNTED.unpack_from(payload, offset)
+    offset, names = offset + _COUNTED.size, list[Named]()
+    if kind == _KIND_NAMED and count:
+        for _ in range(count):
+            done, length = _NAME.unpack_from(payload, offset)
+            offset += _NAME.size + length
+            if done > 1 or not length:
+                raise ValueError("a transaction's name is none")
+            names.append(Named(payload[offset - length : offset], bool(done)))
+        (count,), offset = _COUNT.unpack_from(payload, offset), offset + _COUNT.size
+    elif kind != _KIND_TRANSACTIONS:
+        raise ValueError("it holds no transactions")
     end = offset + count * _ID.size
-    if end > len(payload):
-        raise CorruptionError("a log entry is damaged: it is shorter than its count says")
+    if version != VERSION or end > len(payload):
+        raise ValueError("it is shorter than its count says")
     ids = tuple(starmap(TransactionId, _ID.iter_unpack(payload[offset:end])))
-    return Transactions(ids, _parts_from(payload, end), names)
+    write_sets = _parts_from(payload, end)
+    if numbers is not None and len(write_sets) != len(numbers):
+        raise ValueError("a write set has no database")
+    if is_staged and not (staged_bytes and write_sets[:1] == (b"",)):
+        raise ValueError("it has no place for a staged write set")
+    return Transactions(ids, write_sets, tuple(names), numbers or (), staged_bytes)
 
 
 def _parts_from(payload: bytes, end: int) -> tuple[bytes, ...]:
@@ -655,12 +624,3 @@ def _parts_from(payload: bytes, end: int) -> tuple[bytes, ...]:
         write_sets.append(payload[end : end + length])
         end += length
     return tuple(write_sets)
-
-
-_DECODERS: dict[int, Callable[[bytes], Command]] = {
-    _KIND_TRANSACTIONS: _decode_transactions,
-    _KIND_NAMED: _decode_named,
-    _KIND_IN_DATABASES: _decode_in_databases,
-    _KIND_STAGED: _decode_staged,
-    _KIND_RESTORED_BRANCHES: _decode_restored_branches,
-}

@@ -36,7 +36,6 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 __all__ = [
     "Saved",
     "build_index",
-    "created_keys",
     "enter_new",
     "entries_before",
     "entries_of",
@@ -160,7 +159,7 @@ def members_of(root: IndexReads | GraphReads, info: IndexInfo) -> Iterator[IntAr
                 yield ids
 
 
-def created_keys(
+def _created_keys(
     index: Index, op: CreateNodes | CreateRelationships
 ) -> Iterator[tuple[list[Key | None], IntArray]]:
     """The keys and ids of what an operation creates with the index's label or type, in slices.
@@ -242,7 +241,7 @@ def _replace_entry(root: IndexReads, index: Index, owner: int, old: Any, new: An
 def index_created(root: IndexReads, index: Index, op: CreateNodes | CreateRelationships) -> None:
     """Add the entities that an operation has created to an index."""
     name = index.info.name
-    for keys, ids in created_keys(index, op):
+    for keys, ids in _created_keys(index, op):
         if index.ordered:
             root.ranges[name] = root.ranges[name].with_many(*_without_missing(keys, ids))
         else:

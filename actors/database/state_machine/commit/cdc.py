@@ -22,7 +22,6 @@ from rayft.actors.database.execution.database import READ_ONLY
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Begin, ChangeLog
-from rayft.actors.database.state_machine.replica import Replica
 from rayft.bolt.records import decode_parameters
 from rayft.graph.errors import CorruptionError, GraphError
 from rayft.graph.library.procedures.cdc_procedures import identifier
@@ -34,7 +33,7 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values.temporal.values import date_time_of
 
-__all__ = ["ChangeStream", "check_not_following", "write_sets_of"]
+__all__ = ["capture", "check_not_following", "write_sets_of"]
 
 # Write sets with their bytes, in the order in which they are applied.
 WriteSets = list[tuple[WriteSet, bytes]]
@@ -42,36 +41,35 @@ WriteSets = list[tuple[WriteSet, bytes]]
 _ARGUMENT_ERROR = "Neo.ClientError.Statement.ArgumentError"
 
 
-class ChangeStream:
-    """Captures changes, in the state machine's thread."""
-
-    def __init__(self, replica: Replica, executor: Executor, server_id: int) -> None:
-        self._replica = replica
-        self._executor = executor
-        self._server_id = server_id
-
-    def capture(self, before: Root, write_set: WriteSet, author: RequestContext) -> None:
-        """Add the before-images and the metadata of a transaction or a merge to a write set."""
-        request, began_at = author.request, author.received
-        if (transaction := author.transaction) is not None:
-            request, began_at = transaction.request, transaction.began_at
-        runtime = self._executor.runtime
-        now = date_time_of(runtime.now())
-        began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
-        guard = self._executor.guard
-        mode = before.changes.mode
-        metadata = ChangeMetadata(
-            guard.name(request),
-            self._server_id,
-            mode,
-            began,
-            now,
-            client_metadata(request.metadata) if isinstance(request, Begin) else {},
-            getattr(request, "client_address", ""),
-            getattr(request, "gateway_address", ""),
-            guard.impersonator(request) if self._replica.format >= formats.IDENTITIES else None,
-        )
-        write_set.capture = captured(before, write_set, metadata.values())
+def capture(
+    executor: Executor,
+    server_id: int,
+    format: int,
+    before: Root,
+    write_set: WriteSet,
+    author: RequestContext,
+) -> None:
+    """Add the before-images and the metadata of a transaction or a merge to a write set."""
+    request, began_at = author.request, author.received
+    if (transaction := author.transaction) is not None:
+        request, began_at = transaction.request, transaction.began_at
+    runtime = executor.runtime
+    now = date_time_of(runtime.now())
+    began = now - timedelta(seconds=max(0.0, runtime.clock() - began_at))
+    guard = executor.guard
+    mode = before.changes.mode
+    metadata = ChangeMetadata(
+        guard.name(request),
+        server_id,
+        mode,
+        began,
+        now,
+        client_metadata(request.metadata) if isinstance(request, Begin) else {},
+        getattr(request, "client_address", ""),
+        getattr(request, "gateway_address", ""),
+        guard.impersonator(request) if format >= formats.IDENTITIES else None,
+    )
+    write_set.capture = captured(before, write_set, metadata.values())
 
 
 def check_not_following(root: Root) -> None:

@@ -15,13 +15,14 @@ code that followers use. Any other write comes with a fork that has it, or gets 
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from rayft.actors.base import formats, limits
 from rayft.actors.database.databases.quota import check_names
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import Database
 from rayft.actors.database.execution.isolation.conflicts import write_conflict
 from rayft.actors.database.execution.isolation.key_set import KeySet
-from rayft.actors.database.state_machine.commit.cdc import ChangeStream
 from rayft.actors.database.state_machine.commit.entry import DraftEntry
 from rayft.actors.database.state_machine.commit.long_writes import LongWrites
 from rayft.actors.database.state_machine.commit.write import Write
@@ -66,7 +67,7 @@ class Pipeline:
         database: Database,
         entry: DraftEntry,
         format: int,
-        changes: ChangeStream,
+        capture: Callable[[Root, WriteSet, RequestContext], None],
         room: RoomWatch,
         long_writes: LongWrites,
     ) -> None:
@@ -79,7 +80,7 @@ class Pipeline:
         self._claimed: set[bytes] = set()  # the unique keys that the unapplied writes take
         self.entry = entry
         self._format = format
-        self._changes = changes
+        self._capture = capture
         self._room = room
         self.long_writes = long_writes
 
@@ -149,6 +150,7 @@ class Pipeline:
             self._unapplied.append(write.author)
             self._claimed.update(*claims)
         else:
+            assert not self._unapplied, "a fork is made of the newest graph"
             self.base = root
         if write.own_keys is not None:
             long_writes.runner.firer.note_given_up(database, write.parts[0].write_set)
@@ -186,7 +188,7 @@ class Pipeline:
         for part in write.parts:
             write_set = part.write_set
             if author is not None:
-                self._changes.capture(fork or self.newest(), write_set, author)
+                self._capture(fork or self.newest(), write_set, author)
                 part.encoded = b""
             if self._format < formats.NEWEST:
                 self._check_format(write_set)

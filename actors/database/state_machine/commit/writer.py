@@ -19,6 +19,7 @@ from __future__ import annotations
 import threading
 from collections import Counter, deque
 from collections.abc import Callable, Collection, Iterable, Sequence
+from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
@@ -31,7 +32,7 @@ from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.execution.scheduler import Replies
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.state_machine import log_commands
-from rayft.actors.database.state_machine.commit.cdc import ChangeStream
+from rayft.actors.database.state_machine.commit.cdc import capture
 from rayft.actors.database.state_machine.commit.entry import Answer, DraftEntry
 from rayft.actors.database.state_machine.commit.intake import Intake
 from rayft.actors.database.state_machine.commit.long_writes import Attempt, LongWrite, LongWrites
@@ -66,7 +67,6 @@ class Writer:
         self._executor = executor
         self._host = host
         self._clock = executor.runtime.clock
-        self._changes = ChangeStream(replica, executor, host.server_id)
         self._mutex = threading.Lock()
         self.waiting: deque[RequestContext] = deque()
         self.waiting_bytes = 0
@@ -296,9 +296,9 @@ class Writer:
         return groups
 
     def _pipeline(self, database: Database, entry: DraftEntry) -> Pipeline:
-        return Pipeline(
-            database, entry, self._replica.format, self._changes, self.room, self.long_writes
-        )
+        format = self._replica.format
+        captures = partial(capture, self._executor, self._host.server_id, format)
+        return Pipeline(database, entry, format, captures, self.room, self.long_writes)
 
     def commit_alone(self, database: Database, write: Write) -> list[bytes]:
         """Enter a write that has a log entry of its own, and return the bytes of its write sets.
