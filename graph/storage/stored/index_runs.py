@@ -153,8 +153,9 @@ class StoredRun(IndexRun):
         full, step = self.size >> self.bits, 1 << self.bits
         if not full or other.first <= self.last or other.width != self.width:
             return None
-        rest = self.between(full * step, self.size, None), other.between(0, other.size, None)
-        entries, owners = map(np.concatenate, zip(*rest, strict=True))
+        rest, new = self.between(full * step, self.size, None), other.between(0, other.size, None)
+        entries: ByteArray = np.concatenate((rest[0], new[0]))
+        owners: IntArray = np.concatenate((rest[1], new[1]))
         added = [
             IndexRun(entries[start : start + step], owners[start : start + step])
             for start in range(0, len(entries), step)
