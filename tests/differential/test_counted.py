@@ -16,7 +16,7 @@ pytestmark = pytest.mark.extended
 
 
 def test_counted_matches_give_the_answers_of_listed_ones() -> None:
-    kinds = sum(map(check_seed, range(12)), Counter[str]())
+    kinds = sum(map(check_seed, range(14)), Counter[str]())
     assert kinds["counted"] > 80 and kinds["found"] > 40, kinds
     assert kinds["relationships measured"] > 5, kinds
 
