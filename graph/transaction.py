@@ -72,7 +72,6 @@ class Transaction:
     __slots__ = (
         "_allocator",
         "_clock",
-        "_counted",
         "_cursors",
         "_declined",
         "_engine",
@@ -137,23 +136,21 @@ class Transaction:
         self.read_only = read_only
         self.write_set = WriteSet([], [])
         self._has_schema = False  # as ``write_set`` would say, after a look at all its steps
-        self._counted: list[Counters] = []  # of each statement that has written
         self.failed = False
         self._allocator = allocator
         self._limits = limits
-        self._loans: tuple[Loan, ...] = ()  # for the memory of its writes
+        # For the memory of its writes, each with the number of steps up to its statement's end.
+        self._loans: tuple[tuple[int, Loan], ...] = ()
         self._now = now
         self._clock = clock
         self.random = random
         self._cursors: list[weakref.ref[_Cursor]] = []
 
-    @property
-    def counters(self) -> Counters:
-        """What all statements so far have changed."""
-        total = Counters()
-        for counters in self._counted:
-            total.add(counters)
-        return total
+    def take_writes(self, other: Transaction, steps: int, merges: int) -> None:
+        """Begin with the first writes of another transaction, which the root has already."""
+        whole = other.write_set
+        self.write_set = WriteSet(whole.steps[:steps], whole.merged[:merges])
+        self._loans = tuple(pair for pair in other._loans if pair[0] <= steps)
 
     @property
     def root(self) -> Root:
@@ -366,7 +363,6 @@ class Transaction:
             except GraphError:  # a refusal, which the operators will word
                 return None
         self.write_set.extend(write_set)
-        self._counted.append(counters)
         return counters
 
     def _context(self, parameters: Mapping[str, Any]) -> Context:
@@ -438,9 +434,9 @@ class Transaction:
                 check = execution.budget.check
                 batches.append(_materialised(chunk, executable.fields, source, check))
         writer.finish()
-        self._add(writer.write_set, writer.counters)
+        self._add(writer.write_set)
         if execution.budget.loan is not None:
-            self._loans += (execution.budget.loan,)
+            self._loans += ((len(self.write_set.steps), execution.budget.loan),)
         if prepared.held:
             return Result(executable.fields, iter(batches), "w", writer.counters)
         result = _result(prepared, executable, execution, iter(batches), writer.counters)
@@ -489,7 +485,7 @@ class Transaction:
             step = schema_write_set(command, root, parameters, given, allows_nested=nested)
         execution.budget.admit(growth_bytes(root, step))
         counters = self.root.apply(step) if not step.empty else Counters()
-        self._add(step, counters)
+        self._add(step)
         result = Result((), iter(()), prepared.query_type, counters, plan)
         if (
             step.empty
@@ -502,7 +498,7 @@ class Transaction:
             result.notifications = (NO_DIMENSIONS,)
         return result
 
-    def _add(self, write_set: WriteSet, counters: Counters) -> None:
+    def _add(self, write_set: WriteSet) -> None:
         if write_set.empty:
             return
         if write_set.has_schema:  # a procedure can change it in the midst of a query
@@ -520,7 +516,6 @@ class Transaction:
                 code=SCHEMA_AFTER_WRITE,
             )
         self.write_set.extend(write_set)
-        self._counted.append(counters)
 
 
 # Rows of a read that become Python values in one go.

@@ -446,11 +446,9 @@ class Recording:
         if merged is None:
             self._reach = self._saved = None
         else:
-            whole, (steps, merges) = self.work.write_set, statements[-1].ends
-            work = self._begin(merged)
-            work.write_set.extend(WriteSet(whole.steps[:steps], whole.merged[:merges]))
-            written = self.written.go_on(root, work, (steps, merges))
-            self._saved = merged, steps
+            work, ends = self._begin(merged), statements[-1].ends
+            work.take_writes(self.work, *ends)
+            written, self._saved = self.written.go_on(root, work, ends), (merged, ends[0])
         self.work, self.written = work, written
         return True
 

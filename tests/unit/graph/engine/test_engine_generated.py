@@ -90,7 +90,6 @@ def test_statements_of_one_transaction_see_each_other(seed: int) -> None:
         assert one == other, text
         if transactions[0].failed:
             return
-    assert transactions[0].counters == transactions[1].counters
     assert digest(transactions[0].root) == digest(transactions[1].root)
 
 
@@ -244,7 +243,7 @@ def test_earlier_statements_outlast_a_run_that_changes_over() -> None:
     assert transaction.run_small(prepared, {"n": 1}) is not None
     assert transaction.run_small(prepared, {"n": 100_000}) is None
     assert transaction.run_small(prepared, {"n": 1}) is not None
-    assert transaction.root.label_count("Mark") == transaction.counters.nodes_created == 2
+    assert transaction.root.label_count("Mark") == transaction.write_set.rows == 2
 
 
 def test_a_statement_that_stays_large_is_seldom_tried(finished: list[bool]) -> None:

@@ -38,7 +38,6 @@ def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:
     assert graph.column("MATCH (a:A) RETURN a.y") == [None]
     graph.root.apply(transaction.write_set)
     assert digest(graph.root) == digest(transaction.root)
-    assert transaction.counters.nodes_created == 1
 
 
 @pytest.mark.parametrize("policy", [ALWAYS, NEVER])

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from random import Random
 from typing import Any
 
@@ -552,3 +553,14 @@ def test_a_statement_that_is_left_out_still_meets_a_unique_key_that_was_taken(
     assert bench.answer(other) == bench.do("MATCH (n:N {id: 8}) SET n.x = 1") == []
     assert bench.answer(bench.send(one, add(8))) == "Outdated"
     assert (replays[-1], bench.do(read(20))) == (18, [[2]])
+
+
+def test_the_memory_of_a_long_transaction_is_still_counted_after_a_move() -> None:
+    bench = Bench(policy.NEVER, False)
+    large = f"UNWIND range(1, 1000) AS i CREATE (:B {{s: '{'x' * 999}' + i}})"
+    memory, one = bench.leader.executor.memory, bench.open(large, *[add(9)] * 17)
+    lent_bytes = memory.lent_bytes()
+    bench.do(add(1))
+    assert bench.answer(bench.send(one, add(1))) == [[2]]
+    gc.collect()
+    assert memory.lent_bytes() == lent_bytes > 2**20
