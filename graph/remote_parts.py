@@ -46,6 +46,7 @@ def run_task(
     graph = restricted(root, limits.restrictions, writes=False)
     unused = Random(0)  # noqa: S311  # a pure plan draws nothing
     context = Context(graph, parameters, now, unused, begun=begun)
+    context.refuses_float_sums = asked.refuses_float_sums
     run = PartRun(context, limits, is_profiled=asked.is_profiled)
     return run.outcome(_operator(asked.plan), asked.ids, thread_seconds).encode()
 

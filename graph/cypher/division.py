@@ -6,7 +6,9 @@ parts repeat no work. One part from the middle then shows whether dividing pays.
 parts are stopped and the read runs in one piece. So does one whose divided plan fails before its
 first row, since that plan may need more memory, or overflow in a partial sum.
 
-With ``CYPHER runtime=parallel`` a read is divided whether that pays or not.
+The answer must not depend on those times. So only a read whose parts give the same rows in the same
+order is tried (``rules/repeatable.py``). With ``CYPHER runtime=parallel`` any read is divided,
+whether that pays or not.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ from rayft.graph.cypher.operators.gather import DividedRun, NotDivided
 from rayft.graph.cypher.operators.parts import Outcome, equal_range, in_range
 from rayft.graph.cypher.plan import Gather, Plan
 from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row
+from rayft.graph.cypher.rules.repeatable import is_repeatable
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.errors import GraphError
 from rayft.graph.restricted.view import stored_root
@@ -61,6 +64,7 @@ class _Divided(NamedTuple):
     plan: Plan
     operator: Operator
     is_linear: bool
+    is_repeatable: bool
 
 
 class _Timer:
@@ -155,9 +159,9 @@ class Division:
 
         if not self._is_made and is_pure(self._plan) and not root.dangling:
             plan = divided(self._plan, is_unique)
-            if gathers := [node for node in walk(plan) if isinstance(node, Gather)]:
-                is_linear = all(gather.is_linear for gather in gathers)
-                self._divided = _Divided(plan, compile_plan(plan, {}, {}), is_linear)
+            if gather := next((node for node in walk(plan) if isinstance(node, Gather)), None):
+                operator, is_same = compile_plan(plan, {}, {}), is_repeatable(self._plan)
+                self._divided = _Divided(plan, operator, gather.is_linear, is_same)
         self._is_made = True
         return self._divided
 
@@ -171,20 +175,17 @@ class Division:
             return False
         found = self._made(root)
         is_warm = self._runs > 1 or self._seconds >= _WARM_SECONDS
-        return found is not None and (found.is_linear or is_warm)
+        return found is not None and found.is_repeatable and (found.is_linear or is_warm)
 
     def _in_parts(
         self, execution: Execution, limits: QueryLimits, is_asked: bool
     ) -> Generator[Chunk, None, bool]:
         """Yield the rows of the divided plan and return True, or else yield none."""
-        found, workers, budget = (
-            self._made(execution.context.root),
-            limits.workers,
-            execution.budget,
-        )
+        context, workers, budget = execution.context, limits.workers, execution.budget
+        found = self._made(context.root)
         if found is None or workers is None:
             return False
-        queue = workers.open(limits.owner, stored_root(execution.context.root), is_asked=is_asked)
+        queue = workers.open(limits.owner, stored_root(context.root), is_asked=is_asked)
         if queue.size < (1 if is_asked else 2):
             queue.close()
             return False
@@ -192,14 +193,14 @@ class Division:
         run = DividedRun(
             queue, limits, workers.thread_seconds, trial, self._seconds * (not is_asked)
         )
-        execution.context.cache[DividedRun] = run
+        context.cache[DividedRun], context.refuses_float_sums = run, not is_asked
         timer, used_bytes = _Timer(workers.thread_seconds, budget.seconds), budget.used_bytes
         profile, has_rows = execution.profile, False
         try:
             if profile is not None:
                 profile.begin(found.plan)
             for chunk in timer.watch(found.operator.stream(execution)):
-                has_rows, run.trial = True, None
+                has_rows, context.refuses_float_sums = True, False  # there is no way back
                 yield chunk
         except (GraphError, NotDivided, OverflowError):
             if has_rows:
@@ -208,6 +209,7 @@ class Division:
             self._learn(timer.seconds + run.workers_seconds, timer.elapsed)
             return True
         finally:
+            context.refuses_float_sums = False
             run.close()
         budget.release(budget.used_bytes - used_bytes)
         budget.check()

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from random import Random
 
 import pytest
 
+from rayft.graph.cypher import division as choice
+from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.rules import division, partial_aggregates
 from rayft.graph.engine import QueryLimits, Transaction
 from rayft.graph.privileges import Restrictions, privileges
@@ -84,6 +87,38 @@ def test_parts_give_the_answer_of_one_piece():
     kinds = sum(map(check_seed, range(30)), Counter())
     assert kinds["PARALLEL"] > 80 and min(kinds["here"], kinds["sent"], kinds["lost"]) > 100, kinds
     assert not kinds["failed"], kinds
+
+
+def check_order(seed):
+    """Compare the very rows of reads that are divided unasked. Returns how many those were."""
+    random, count = Random(seed), 0
+    root = _changed(Root.empty(), (_random_graph(random), "MATCH (n) SET n.u = n.i"))
+    roots = {False: (root := _changed(root, UNIQUE)), True: _changed(root, _INDEXES)}
+    for text in [_statement(random) for _ in range(10)]:
+        text = text.replace("size(collect(", "(collect(")
+        text = re.sub(r"(ORDER BY c0 \w+), c1 \w+", r"\1", text) if random.random() < 0.5 else text
+        way = random.choice(WAYS)
+        root, limits = roots[way.indexes], QueryLimits(chunk_rows=way.chunk_rows)
+        workers, answers = ShuffledWorkers(root, seed=seed), []
+        workers.step = 10
+        with _engine_of(way, seed) as engine:
+            for _ in range(2):
+                own = {"now": _NOW, "random": Random(0), "limits": workers.within(limits)}
+                work = Transaction(engine, root, None, read_only=True, **own)
+                work.code_generation = NEVER
+                answers.append(repr(work.run(engine.prepare(text)).rows()))
+        if answers[0] != answers[1]:
+            raise Difference(f"seed {seed}, {way.name}:\n  {text}\n  " + "\n  ".join(answers))
+        count += bool(workers.done)
+    return count
+
+
+def test_a_read_that_is_divided_unasked_keeps_the_order_of_its_rows(monkeypatch):
+    monkeypatch.setattr(choice._Trial, "judge", lambda *_: None)
+    assert sum(map(check_order, range(30))) > 60
+    monkeypatch.setattr(choice, "is_repeatable", lambda _: True)
+    with pytest.raises(Difference):
+        sum(map(check_order, range(30)))
 
 
 @pytest.mark.parametrize("fault", ["counts are counted", "groups are taken to be complete"])

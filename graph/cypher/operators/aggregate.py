@@ -13,6 +13,7 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.basic import PropertyNode, VariableNode
 from rayft.graph.cypher.functions.aggregates import Aggregate, CountAggregate
+from rayft.graph.cypher.functions.aggregates_numeric import SumState
 from rayft.graph.cypher.functions.aggregates_state import grown
 from rayft.graph.cypher.operators.base import (
     ArgumentOperator,
@@ -28,6 +29,7 @@ from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
 from rayft.graph.cypher.runtime.integer_codes import Counter, IntegerCodes
+from rayft.graph.errors import CypherArgumentError
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["AggregateColumn", "AggregationOperator", "DistinctOperator"]
@@ -136,6 +138,8 @@ class _Groups:
         }
         for column, state in zip(operator.aggregates, self._states, strict=True):
             column.aggregate.update(state, groups, count, given[id(column.arguments)])
+            if context.refuses_float_sums and type(state) is SumState and len(state.floats):
+                raise CypherArgumentError("A sum of floats depends on their order.")
         budget.returned(budget.lent_bytes - lent, holdings)
 
     def finish(self) -> Iterator[Chunk]:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Protocol
 
@@ -60,6 +60,7 @@ class Task(Struct, array_like=True):
     restrictions: Restrictions | None
     memory_bytes_max: int
     is_profiled: bool
+    refuses_float_sums: bool = False
 
 
 class Trial(Protocol):
@@ -73,16 +74,9 @@ class Trial(Protocol):
     def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None: ...
 
 
-class _Flag:
-    is_set = False
-
-    def __call__(self) -> bool:
-        return self.is_set
-
-
 @dataclass(slots=True)
 class DividedRun:
-    """What the gathers of one run share. It stands in the cache of the run's context."""
+    """What the gather of one run needs. It stands in the cache of the run's context."""
 
     queue: PartQueue
     limits: QueryLimits
@@ -90,12 +84,11 @@ class DividedRun:
     trial: Trial | None  # None: the statement is divided whether that pays or not
     seconds: float  # that it has taken in one piece; 0 if that is not known
     workers_seconds: float = 0.0  # of processor time
-    stops: list[_Flag] = field(default_factory=list)  # of each gather
+    is_stopped: bool = False  # no worker is to go on
 
     def close(self) -> None:
         """Stop all parts, also those of a gather that an error above it has left suspended."""
-        for stop in self.stops:
-            stop.is_set = True
+        self.is_stopped = True
         self.queue.close()
 
 
@@ -137,7 +130,7 @@ class _Part:
 
     def run(self, worker: str) -> None:
         gathering, self.worker = self._gathering, worker
-        if gathering.is_stopped():
+        if gathering.shared.is_stopped:
             return
         run = self._run = gathering.new_run(worker)
         try:
@@ -164,14 +157,13 @@ class _Gathering:
 
     def __init__(self, operator: GatherOperator, execution: Execution) -> None:
         self.input, self._operator, self._execution = operator.input, operator, execution
-        self.shared: DividedRun = execution.context.cache[DividedRun]
-        self.is_stopped = _Flag()  # no worker is to go on
-        self.shared.stops.append(self.is_stopped)
+        shared: DividedRun = execution.context.cache[DividedRun]
+        self.shared = shared
         self._size = max(self.shared.queue.size, 1)
         self._caches: dict[str, dict[object, object]] = {}
         self._limits = structs.replace(
             self.shared.limits,
-            cancelled=self.is_stopped,
+            cancelled=lambda: shared.is_stopped,
             memory=None,
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
@@ -188,6 +180,7 @@ class _Gathering:
             limits.restrictions,
             limits.memory_bytes_max,
             self._execution.profile is not None,
+            context.refuses_float_sums,
         )
 
     def new_run(self, worker: str) -> PartRun:
@@ -293,4 +286,4 @@ class _Gathering:
 
     def stop_workers(self) -> None:
         """Drop what workers have done or are doing. This thread runs the remaining parts."""
-        self.is_stopped.is_set, self._parts = True, []
+        self.shared.is_stopped, self._parts = True, []

@@ -61,18 +61,12 @@ def is_row_by_row(plan: p.Plan) -> bool:
     return all(map(_is_row_wise, chain[first + 1 :]))
 
 
-def divided(plan: p.Plan, is_unique: IsUnique, *, is_limited: bool = False) -> p.Plan:
-    """A pure plan with a ``Gather`` wherever it can have one; the plan itself if it cannot.
+def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
+    """A pure plan with one ``Gather``; the plan itself if it cannot have one.
 
-    ``is_limited``: a LIMIT above may need only the first rows.
+    A UNION has none: a later branch could not go back to one piece, since rows have left.
     """
-    chain = _chain(plan)
-    if isinstance(union := chain[0], p.Union):
-        is_limited = _is_limited(chain[1:], is_limited)
-        parts = tuple(divided(part, is_unique, is_limited=is_limited) for part in union.parts)
-        is_same = all(a is b for a, b in zip(parts, union.parts, strict=True))
-        return plan if is_same else _stacked(replace(union, parts=parts), chain[1:])
-    chain = [step for each in chain for step in _anchored(each)]
+    chain = [step for each in _chain(plan) for step in _anchored(each)]
     first = _first_scan(chain)
     if first is None:
         return plan
@@ -89,7 +83,7 @@ def divided(plan: p.Plan, is_unique: IsUnique, *, is_limited: bool = False) -> p
         elif not _is_row_wise(step):
             break
         identities, end = identities_after, end + 1
-    if _is_limited(chain[end:], is_limited):
+    if _is_limited(chain[end:]):
         return plan
     below = _stacked(chain[0], chain[1 : first + 1])
     if isinstance(scan, _LOOKUPS):
@@ -170,12 +164,12 @@ def _is_row_wise(step: p.Plan) -> bool:
     return NODES[type(step)].row_wise and not isinstance(step, p.Sort)
 
 
-def _is_limited(above: list[Any], is_limited: bool) -> bool:
-    """Whether some steps may stop their input early, given whether they may be stopped."""
+def _is_limited(above: list[Any]) -> bool:
+    """Whether some steps may stop their input early."""
     for step in above:
         if isinstance(step, (p.Aggregation, p.Limit, p.Sort, p.Top)):
             return isinstance(step, p.Limit)
-    return is_limited
+    return False
 
 
 def _is_linear(scan: p.Plan, chain: list[Any]) -> bool:

@@ -180,6 +180,8 @@ class Context:
     nesting: int = 0
     # What the run has met that its client should know.
     notifications: list[Notification] = field(default_factory=list)
+    # Sums and averages fail at a float: in parts, they would round otherwise than in one piece.
+    refuses_float_sums: bool = False
 
     def virtual_ids(self) -> Iterator[int]:
         """The ids that this run has left for virtual nodes and relationships."""

@@ -226,6 +226,47 @@ def _opened(graph, text, seconds, runs):
 
 
 LINEAR = "MATCH (a:A) WHERE a.k > 0 RETURN sum(a.i)"
+OPTIONAL = "MATCH (a:A) OPTIONAL MATCH (a)-[:R]->(b) WHERE b.k = 1"
+
+
+@pytest.mark.parametrize(
+    ("text", "is_divided"),
+    [
+        (COUNT, True),
+        ("MATCH (a:A)-->(b) RETURN a.i, b.i ORDER BY b.k SKIP 20 LIMIT 20", True),
+        ("MATCH (a:A)-->(b) RETURN b.k, collect(a.i), collect(DISTINCT b.few)", True),
+        ("MATCH (a:A) WHERE a.k > 0 RETURN a.i, [(a)-->(b) | b.i]", True),
+        (f"{OPTIONAL} RETURN max(a.i + b.i), count(b.i)", True),
+        (f"{OPTIONAL} RETURN b.few AS k, avg(a.i) AS n ORDER BY n, k LIMIT 3", True),
+        (f"{OPTIONAL} RETURN b.few AS k, min(a.k) AS n ORDER BY n LIMIT 3", False),
+        (f"{OPTIONAL} RETURN a.i, b.i ORDER BY a.k SKIP 20 LIMIT 20", False),
+        (f"{OPTIONAL} RETURN collect(a.i + coalesce(b.i, 0))", False),
+        (f"{OPTIONAL} RETURN a.i, b.i", False),
+        ("MATCH (a:A)-[:R*1..2]->(b) RETURN a.i, b.i", False),
+        ("MATCH (a)-[r:R]-(b) WHERE id(r) > 0 RETURN a.i, b.i", False),
+        ("UNWIND [1, 2] AS x MATCH (a:A) WHERE a.k < x RETURN x, a.i", False),
+        ("MATCH (a:A) WHERE a.k > 0 RETURN sum(1.0 / a.i)", False),
+        ("MATCH (a:A) WHERE a.k > 0 RETURN a.k, avg(1.0 / a.i)", False),
+        ("MATCH (a:A) WHERE a.k > 0 RETURN stDev(a.i)", False),
+    ],
+)
+@pytest.mark.parametrize("fate", ["here", "sent"])
+def test_without_the_option_each_run_has_the_same_rows(graph, monkeypatch, text, is_divided, fate):
+    monkeypatch.setattr(division._Trial, "judge", lambda *_: None)
+    ended = []  # the runs in parts
+    monkeypatch.setattr(division.Division, "_learn", lambda *run: ended.append(run))
+    whole = graph.fork().run(text)
+    for _ in range(3):
+        workers = ShuffledWorkers(graph.root, fates=[fate])
+        workers.step = 1
+        assert _result(graph, text, workers).rows() == whole
+    assert bool(ended) == is_divided
+
+
+def test_a_later_branch_of_a_union_may_have_what_parts_would_get_wrong(graph):
+    large = "CASE WHEN a.i < 100 THEN 1 ELSE -1 END * 4611686018427387905"
+    text = f"RETURN 1 AS n UNION ALL MATCH (a:A) RETURN sum({large}) AS n"
+    assert _result(graph, PARALLEL + text).rows() == [(1,), (0,)]
 
 
 def test_a_short_statement_is_never_divided(graph):

@@ -1,0 +1,105 @@
+"""Whether a plan gives the same rows in the same order, however its first scan is cut.
+
+Many steps order their rows by the chunks that they get: OPTIONAL MATCH, for one, puts the rows
+without a match last in each. Parts have other chunks than one piece. So a read is divided unasked
+only if all steps keep the order of their input, or if a later step makes that order irrelevant: an
+aggregation to one row, or an ORDER BY that leaves no ties between different rows.
+
+Sums of floats depend on the order, too. Types are not known here, so a run refuses those.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.syntax import Direction, Variable
+
+__all__ = ["is_repeatable"]
+
+_KEEPING: tuple[type, ...] = (p.AsEntity, p.BuildPath, p.Degree, p.Extend, p.Filter, p.Project)
+_KEEPING += (p.Prune, p.RollUp, p.SemiApply, p.Unwind)
+# These choose one of several equally good answers.
+_CHOOSING = (p.SelectPaths, p.ShortestPath)
+_EXACT = frozenset(("count", "max", "min", "percentilecont", "percentiledisc"))
+_SUMS = frozenset(("avg", "avg_of_sums", "sum"))
+
+# Rows that agree in such columns are equal. None: no such columns are known.
+_Key = frozenset[str] | None
+
+
+class _OrderShows(Exception):
+    """The order of some rows decides on a value, or on which rows there are."""
+
+
+def is_repeatable(plan: p.Plan) -> bool:
+    try:
+        return _order(plan)[0]
+    except _OrderShows:
+        return False
+
+
+def _order(step: Any) -> tuple[bool, _Key]:
+    """Whether the rows of a plan have one order, and if they have not, their key."""
+    below = getattr(step, "input", None)
+    inner = [_order(child)[0] for child in p.children(step) if child is not below]
+    if isinstance(step, _CHOOSING) or (getattr(step, "mode", "") == "collect" and not all(inner)):
+        raise _OrderShows
+    if below is None:
+        return isinstance(step, p.Argument), None
+    is_ordered, key = _order(below)
+    if isinstance(step, p.Aggregation):
+        if not all(_is_exact(item, is_ordered) for item in step.aggregates):
+            raise _OrderShows
+        is_ordered = not step.keys or (is_ordered and not _may_be_stored(below, len(step.keys)))
+        return is_ordered, frozenset(name for name, _ in step.keys)
+    if isinstance(step, p.Distinct):
+        return is_ordered and not _may_be_stored(below, len(step.names)), frozenset(step.names)
+    if isinstance(step, (p.Limit, p.Sort, p.Top)):
+        sorted_by = {name for name, _ in getattr(step, "items", ())}
+        is_ordered |= key is not None and key <= sorted_by
+        if not is_ordered and not isinstance(step, p.Sort):
+            raise _OrderShows
+        return is_ordered, key
+    return is_ordered and _keeps_order(step), _key_behind(step, key)
+
+
+def _is_exact(item: p.AggregateItem, is_ordered: bool) -> bool:
+    if item.function in _SUMS:
+        return not item.distinct
+    return item.function in _EXACT or (is_ordered and item.function == "collect")
+
+
+def _may_be_stored(below: p.Plan, keys: int) -> bool:
+    """Whether the store may know the distinct values of a scan, which it has in its own order."""
+    scan = below.input if isinstance(below, p.Project) else below
+    return keys == 1 and isinstance(scan, (p.AllNodesScan, p.NodeLabelScan))
+
+
+def _keeps_order(step: Any) -> bool:
+    if isinstance(step, p.Expand):
+        return not step.into and step.names is None
+    if isinstance(step, p.RelationshipScan):
+        return len(step.types) < 2 and step.direction is not Direction.BOTH and _is_first(step)
+    if isinstance(step, (p.AllNodesScan, p.NodeLabelScan)):
+        return _is_first(step)
+    return isinstance(step, _KEEPING)
+
+
+def _is_first(scan: Any) -> bool:
+    """Whether a scan runs for one row."""
+    below = scan.input
+    while isinstance(below, (p.Extend, p.Filter, p.Project, p.Prune)):
+        below = below.input
+    return isinstance(below, p.Argument)
+
+
+def _key_behind(step: Any, key: _Key) -> _Key:
+    if isinstance(step, p.Project):
+        renamed = {v.name: name for name, v in step.items if isinstance(v, Variable)}
+        if key is not None and key <= renamed.keys():
+            return frozenset(renamed[name] for name in key)
+        return frozenset(name for name, _ in step.items)
+    if isinstance(step, p.Extend):
+        return key if key is not None and key.isdisjoint(dict(step.items)) else None
+    return key if isinstance(step, (p.Filter, p.Prune)) else None
