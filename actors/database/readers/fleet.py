@@ -44,6 +44,10 @@ ENTRIES_BYTES_MAX = 2**20
 START_BYTES_MIN = 96 * 2**20
 # Readers that are started in one sweep.
 STARTED_AT_ONCE_MAX = 4
+# Those that are started for parts may take this share of the memory for queries.
+PARTS_SHARE = 0.25
+# A read in parts is taken to go on for so long after it has last asked for helpers.
+GOES_ON_SECONDS = 0.5
 # The pauses before a reader is started, after so many in a row have died young.
 BACKOFF_SECONDS = (0.0, 0.0, 1.0, 5.0, 30.0, 120.0)
 YOUNG_SECONDS = 10.0
@@ -212,7 +216,7 @@ class Fleet:
             return
         now, read_seconds = self._clock(), self._executor.query_log.read_seconds
         wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
-        wanted = most if self._relay.has_long_reads(KEPT_SECONDS) else wanted
+        wanted = max(wanted, min(self._wanted_for_parts(), most))
         self._resize(wanted if given is None else given, now)
         if not (links := self.links):
             return
@@ -224,6 +228,14 @@ class Fleet:
         self._count_memory()
         self._announce()
         self._want_views([view for link in links for view in link.report.held])
+
+    def _wanted_for_parts(self) -> int:
+        """More readers as long as a read in parts goes on, if queries keep enough room."""
+        if not self._relay.has_long_reads(KEPT_SECONDS):
+            return 0
+        wanted = len(self.links) + STARTED_AT_ONCE_MAX * self._relay.has_long_reads(GOES_ON_SECONDS)
+        room = self._free_bytes() + sum(link.report.memory_bytes for link in self.links)
+        return min(wanted, int(PARTS_SHARE * room) // START_BYTES_MIN)
 
     def _long_reads(self) -> int:
         """How many statements that only read are in query threads, here or in readers."""

@@ -15,7 +15,7 @@ from reader_cluster import ReaderCluster, rows_of
 
 from rayft.actors.database.parts import coordinator, exchange, helper, relay
 from rayft.actors.database.parts.threads import PartThreads
-from rayft.actors.database.readers import sizing
+from rayft.actors.database.readers import fleet
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
 from rayft.bolt.limits import RESULTS
@@ -294,11 +294,27 @@ def test_a_transaction_in_write_mode_is_divided_until_it_writes(cluster):
     assert counts == [each.parts_count for each in helpers]
 
 
-def test_a_read_of_over_a_second_has_all_readers_started(monkeypatch):
+@pytest.mark.parametrize(
+    ("cores", "free_mib", "started"), [(2, 9_000, 0), (8, 9_000, 5), (64, 1_200, 3)]
+)
+def test_a_read_of_over_a_second_has_readers_started(monkeypatch, cores, free_mib, started):
     monkeypatch.setattr(relay, "LONG_SECONDS", 0.1)
-    cluster = PartsCluster(monkeypatch, size=1, readers=None, cores=8)
+    monkeypatch.setattr(fleet.Fleet, "_free_bytes", lambda _: free_mib << 20)
+    cluster = PartsCluster(monkeypatch, size=1, readers=None, cores=cores)
     server = cluster.leader()
-    assert len(cluster.readers(server)) == 1
+    assert len(cluster.readers(server)) == min(started, 1)
     assert rows_of(cluster.read(server, ALL + READ)) == [[0, TOTAL]]
-    cluster.pass_time(0.2)
-    assert len(cluster.readers(server)) == sizing.readers_max(8, 1) > 4
+    cluster.pass_time(2.0)
+    assert len(cluster.readers(server)) == started
+
+
+def test_no_further_readers_are_started_once_a_read_has_ended(monkeypatch):
+    monkeypatch.setattr(relay, "LONG_SECONDS", 0.1)
+    monkeypatch.setattr(fleet, "STARTED_AT_ONCE_MAX", 1)
+    cluster = PartsCluster(monkeypatch, size=1, readers=None, cores=64)
+    server = cluster.leader()
+    cluster.read(server, ALL + READ)
+    cluster.pass_time(fleet.GOES_ON_SECONDS)
+    started = len(cluster.readers(server))
+    cluster.pass_time(1.0)
+    assert 1 < started == len(cluster.readers(server)) < 20
