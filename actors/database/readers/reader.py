@@ -40,7 +40,14 @@ from rayft.actors.database.readers.log_follower import LogFollower
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import ANY_STALENESS, Backup, Begin, Request, StateRequest
+from rayft.actors.database.rpc.requests import (
+    ANY_STALENESS,
+    Backup,
+    Begin,
+    ReadPart,
+    Request,
+    StateRequest,
+)
 from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.database.storage.damage import Keeper, UnderRepair
 from rayft.actors.database.storage.disk import Disk
@@ -219,6 +226,11 @@ class Reader(Keeper):
         self._transactions.open(context)
         self._following.add(Waiting(context, self._begin, seconds, bookmark))
 
+    def _open_part(self, context: RequestContext) -> None:
+        self._transactions.open(context)
+        index = context.request_as(ReadPart).index
+        self._following.add(Waiting(context, self._begin, 0.0, index))
+
     def _resume(self, context: RequestContext) -> None:
         """Have a request of an open transaction wait, so that it meets a revoked right."""
         request: Any = context.request
@@ -286,7 +298,11 @@ class Reader(Keeper):
             executor.reply(context, context.reply(Status.DECLINED))
 
     def _may_begin(self, context: RequestContext, transaction: OpenTransaction) -> bool:
-        replica = self.follower.replica
+        replica, request = self.follower.replica, context.request
+        if type(request) is ReadPart:
+            is_same = context.database.record.number == request.number
+            if not is_same or self.follower.unchanged_since(context.database) > request.index:
+                return False
         return (
             context.position is None
             and context.database is not replica.databases.system
@@ -368,7 +384,7 @@ class Reader(Keeper):
         """The reply that declines a statement; None if it was sent, and leaves results open."""
         transaction = context.transaction
         assert transaction is not None, "it was opened"
-        if type(context.request) is Begin:
+        if type(context.request) in (Begin, ReadPart):
             return context.reply(Status.DECLINED)
         reply = moving.describe(context)
         if not transaction.cursors:
@@ -487,6 +503,7 @@ def _follow_directory(database: Database, databases: Databases) -> None:
 _HANDLERS: dict[type[Request], Callable[[Reader, RequestContext], None]] = {
     requests.Begin: Reader._open,
     requests.Backup: Reader._open,
+    requests.ReadPart: Reader._open_part,
     requests.Run: Reader._resume,
     requests.Pull: Reader._resume,
     requests.Discard: Reader._resume,

@@ -220,13 +220,18 @@ class Settle(Request, kw_only=True, tag=10):
 class ReadPart(_WithStatement, kw_only=True, tag=11):
     """Read one of several parts of a result, in the state of an open transaction.
 
-    The transaction may belong to another gateway.
+    The transaction may belong to another gateway. With ``for_reader``, its server only checks the
+    request, and answers DECLINED with the index of that state, the name of its database, and as
+    ``rows`` that one's number. A reader takes these as ``index``, ``database`` and ``number``.
     """
 
     gateway: int
     transaction: int
     part: int  # from 0
     parts: int
+    for_reader: bool = False
+    index: int = 0
+    number: int = 0
 
 
 class ShowTransactions(Request, tag=12):

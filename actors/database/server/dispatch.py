@@ -290,7 +290,13 @@ class Dispatcher:
         ):
             raise GraphError(_STATE_GONE, code=codes.TRANSACTION_TERMINATED)
         whole.used_at, transaction.position = context.received, whole.position
-        self._executor.begin(context, whole.view)
+        if request.for_reader and not whole.position:
+            record = whole.database.record
+            state = Reply(request.id, Status.DECLINED, whole.view.index, record.number)
+            state.database = record.name
+            self._executor.reply(context, state)
+        else:
+            self._executor.begin(context, whole.view)
 
     def _outcome(self, context: RequestContext) -> None:
         machine = self._machine

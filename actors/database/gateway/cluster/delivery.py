@@ -43,6 +43,7 @@ from rayft.actors.database.rpc.requests import (
     Begin,
     Commit,
     Outcome,
+    ReadPart,
     Request,
     Settle,
     StateRequest,
@@ -223,7 +224,7 @@ class Delivery:
         finally:
             self._release(request)
 
-    def offer(self, client: Client, request: Begin | Backup) -> Steps[Answer | None]:
+    def offer(self, client: Client, request: Begin | Backup | ReadPart) -> Steps[Answer | None]:
         """Have a reader of this machine answer a read; return None if a server is to.
 
         Raises ``NotLeader`` or ``GraphError`` if readers have died under its statement.

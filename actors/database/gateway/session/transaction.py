@@ -17,6 +17,7 @@ from math import ceil
 
 from msgspec import Struct
 
+from rayft.actors.base import formats
 from rayft.actors.base.errors import NotDone, NotLeader
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
@@ -189,13 +190,34 @@ class Transaction:
         return Result(self._checked(answer.reply), request.id, self.server)
 
     def read_part(self, server: int, request: ReadPart) -> Steps[Result]:
-        """Read a part of a query's rows in another transaction's snapshot, which ``server`` has."""
-        self.server, request.timeout_ms = server, self.begin.timeout_ms
+        """Read a part of a query's rows in another transaction's snapshot, which ``server`` has.
+
+        A reader of this machine runs it if that has the same state of the database.
+        """
+        delivery, answer = self._delivery, None
+        request.timeout_ms, known = self.begin.timeout_ms, delivery.view.servers.get(server)
+        if delivery.readers and known and known.introduction.format >= formats.READS_IN_PARTS:
+            request.for_reader = True
+        reply = yield from self._ask_for_part(server, request)
+        if reply.status is Status.DECLINED:
+            request.for_reader = False
+            request.index, request.number, request.database = (
+                reply.index,
+                reply.rows,
+                reply.database,
+            )
+            delivery.readers.note_answer(request.statement, was_long=True)
+            answer = yield from delivery.offer(self._client, request)
+            reply = answer.reply if answer else (yield from self._ask_for_part(server, request))
+        self.server = answer.server if answer else server
+        return Result(self._checked(reply), request.id, self.server)
+
+    def _ask_for_part(self, server: int, request: ReadPart) -> Steps[Reply]:
+        self.server = server
         try:
-            reply = yield from self._delivery.ask(self._client, request, server)
+            return (yield from self._delivery.ask(self._client, request, server))
         except (ServerLost, TimeoutError):
             raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST) from None
-        return Result(self._checked(reply), request.id, server)
 
     def fetch(self, result: Result, rows: int | None) -> Steps[Reply]:
         """Fetch up to ``rows`` more rows of a result: all for -1. None discards the rest."""

@@ -660,3 +660,32 @@ def test_readers_draw_on_the_memory_limit_of_their_server() -> None:
     cluster.pass_time(0.5)
     assert not cluster.readers(server) and not pool.readers_bytes
     assert len(server.launcher.started) == 1
+
+
+def _part_of(whole: ClientTransaction, cluster: ReaderCluster, server: Server, number: int) -> Any:
+    """The rows of one of two parts in the state of ``whole``, and whether a reader has run it."""
+    task = cluster.begin(server, autocommit=True, read_only=True)
+    request = requests.ReadPart(
+        statement=requests.Statement(NUMBERS, rows=5),
+        gateway=cluster.routers[server.id].view.key,
+        transaction=whole.steps.begin.id,
+        part=number,
+        parts=2,
+    )
+    result = task.start(task.steps.read_part(whole.steps.server, request)).result()
+    return rows_of(result.reply) + task.fetch(result), task.is_in_reader
+
+
+@pytest.mark.parametrize("size", [1, 3])
+def test_readers_run_the_parts_of_a_dataset_while_they_have_its_state(size: int) -> None:
+    cluster, server = filled(size)
+    whole = cluster.begin(server, **LINEARIZABLE)
+    whole.start(whole.steps.open(away=True)).result()
+    (first, in_reader), (second, _) = [_part_of(whole, cluster, server, at) for at in (0, 1)]
+    assert in_reader and first and second and first + second == [[i] for i in range(1, 301)]
+    cluster.write(RAISE)
+    assert _part_of(whole, cluster, server, 0) == (first, False)
+    assert len(cluster.servers[whole.steps.server].assembly.executor.transactions.all()) == 1
+    whole.start(whole.steps.rollback()).result()
+    with pytest.raises(RequestFailed):
+        _part_of(whole, cluster, server, 0)
