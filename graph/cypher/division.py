@@ -159,9 +159,10 @@ class Division:
 
         if not self._is_made and is_pure(self._plan) and not root.dangling:
             plan = divided(self._plan, is_unique)
-            if gather := next((node for node in walk(plan) if isinstance(node, Gather)), None):
-                operator, is_same = compile_plan(plan, {}, {}), is_repeatable(self._plan)
-                self._divided = _Divided(plan, operator, gather.is_linear, is_same)
+            if gathers := [node for node in walk(plan) if isinstance(node, Gather)]:
+                is_linear = all(gather.is_linear for gather in gathers)
+                operator = compile_plan(plan, {}, {})
+                self._divided = _Divided(plan, operator, is_linear, is_repeatable(self._plan))
         self._is_made = True
         return self._divided
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Protocol
 
@@ -74,9 +74,16 @@ class Trial(Protocol):
     def judge(self, plan: Gather, count: int, outcome: Outcome | None) -> None: ...
 
 
+class _Flag:
+    is_set = False
+
+    def __call__(self) -> bool:
+        return self.is_set
+
+
 @dataclass(slots=True)
 class DividedRun:
-    """What the gather of one run needs. It stands in the cache of the run's context."""
+    """What the gathers of one run share. It stands in the cache of the run's context."""
 
     queue: PartQueue
     limits: QueryLimits
@@ -84,11 +91,12 @@ class DividedRun:
     trial: Trial | None  # None: the statement is divided whether that pays or not
     seconds: float  # that it has taken in one piece; 0 if that is not known
     workers_seconds: float = 0.0  # of processor time
-    is_stopped: bool = False  # no worker is to go on
+    stops: list[_Flag] = field(default_factory=list)  # of each gather
 
     def close(self) -> None:
         """Stop all parts, also those of a gather that an error above it has left suspended."""
-        self.is_stopped = True
+        for stop in self.stops:
+            stop.is_set = True
         self.queue.close()
 
 
@@ -130,7 +138,7 @@ class _Part:
 
     def run(self, worker: str) -> None:
         gathering, self.worker = self._gathering, worker
-        if gathering.shared.is_stopped:
+        if gathering.is_stopped():
             return
         run = self._run = gathering.new_run(worker)
         try:
@@ -157,13 +165,14 @@ class _Gathering:
 
     def __init__(self, operator: GatherOperator, execution: Execution) -> None:
         self.input, self._operator, self._execution = operator.input, operator, execution
-        shared: DividedRun = execution.context.cache[DividedRun]
-        self.shared = shared
+        self.shared: DividedRun = execution.context.cache[DividedRun]
+        self.is_stopped = _Flag()  # no worker is to go on
+        self.shared.stops.append(self.is_stopped)
         self._size = max(self.shared.queue.size, 1)
         self._caches: dict[str, dict[object, object]] = {}
         self._limits = structs.replace(
             self.shared.limits,
-            cancelled=lambda: shared.is_stopped,
+            cancelled=self.is_stopped,
             memory=None,
             memory_bytes_max=max(execution.budget.left_bytes // 2, 1),
         )
@@ -286,4 +295,4 @@ class _Gathering:
 
     def stop_workers(self) -> None:
         """Drop what workers have done or are doing. This thread runs the remaining parts."""
-        self.shared.is_stopped, self._parts = True, []
+        self.is_stopped.is_set, self._parts = True, []

@@ -62,11 +62,19 @@ def is_row_by_row(plan: p.Plan) -> bool:
 
 
 def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
-    """A pure plan with one ``Gather``; the plan itself if it cannot have one.
+    """A pure plan with a ``Gather`` wherever it can have one.
 
-    A UNION has none: a later branch could not go back to one piece, since rows have left.
+    A UNION has some only below a step that needs all rows. Otherwise a later branch could not go
+    back to one piece, since rows have left.
     """
-    chain = [step for each in _chain(plan) for step in _anchored(each)]
+    chain = _chain(plan)
+    if isinstance(union := chain[0], p.Union):
+        is_held = any(isinstance(step, (p.Aggregation, p.Sort, p.Top)) for step in chain)
+        if not is_held or _is_limited(chain):
+            return plan
+        parts = tuple(divided(part, is_unique) for part in union.parts)
+        return _stacked(replace(union, parts=parts), chain[1:])
+    chain = [step for each in chain for step in _anchored(each)]
     first = _first_scan(chain)
     if first is None:
         return plan

@@ -242,6 +242,11 @@ OPTIONAL = "MATCH (a:A) OPTIONAL MATCH (a)-[:R]->(b) WHERE b.k = 1"
         (f"{OPTIONAL} RETURN a.i, b.i ORDER BY a.k SKIP 20 LIMIT 20", False),
         (f"{OPTIONAL} RETURN collect(a.i + coalesce(b.i, 0))", False),
         (f"{OPTIONAL} RETURN a.i, b.i", False),
+        (
+            "MATCH (a:A) OPTIONAL MATCH (a)-->(b) OPTIONAL MATCH (a)<--(c) "
+            "RETURN a.k AS k, count(DISTINCT b.i), count(DISTINCT c.i) ORDER BY k",
+            True,
+        ),
         ("MATCH (a:A)-[:R*1..2]->(b) RETURN a.i, b.i", False),
         ("MATCH (a)-[r:R]-(b) WHERE id(r) > 0 RETURN a.i, b.i", False),
         ("UNWIND [1, 2] AS x MATCH (a:A) WHERE a.k < x RETURN x, a.i", False),
