@@ -53,6 +53,7 @@ class SimulatedGateway:
             key=self.key,
             connect=self._connect,
         )
+        self.router.delivery.readers.moved_runs = 0  # or hardly a transaction would move
         self._services = Services(self.router, Authenticator(self.router))
         self._numbers = itertools.count(1)
         self._idle: list[BoltClient] = []

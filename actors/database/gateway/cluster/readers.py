@@ -15,7 +15,7 @@ from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Statement
 from rayft.actors.database.statements.keywords import may_write
 
-__all__ = ["ReaderChannel", "ReaderPlace", "Readers"]
+__all__ = ["ReaderChannel", "ReaderPlace", "Readers", "opening_of"]
 
 # A reader gets further small statements while this gateway waits for fewer of its answers.
 FILLED = 64
@@ -58,11 +58,14 @@ class ReaderPlace(Server):
 class Readers(dict[int, ReaderPlace]):
     """The readers by their ids."""
 
+    # After an explicit transaction has needed the leader, so many that begin alike begin there.
+    moved_runs = 15
+
     def __init__(self, view: ClusterView) -> None:
         self._view = view
         self._for_small: list[ReaderPlace] = []
         self._for_long: list[ReaderPlace] = []
-        # By the hashes of texts.
+        # By the hashes of texts, or by ``opening_of``.
         self._declined: dict[int, int] = {}  # for how many more runs
         self._long: dict[int, int] = {}
 
@@ -87,10 +90,20 @@ class Readers(dict[int, ReaderPlace]):
         statement = begin.statement
         if statement is None or begin.serializable or begin.catalog_only or begin.moved:
             return False
-        if self._declined and (runs := self._declined.pop(key := hash(statement.query), 0)):
-            self._declined[key] = runs - 1
+        if ":" in begin.database or may_write(statement.query):
             return False
-        return ":" not in begin.database and not may_write(statement.query)
+        if self._declined and self._counts_down(hash(statement.query)):
+            return False
+        return begin.autocommit or not (self._declined and self._counts_down(opening_of(begin)))
+
+    def _counts_down(self, key: int) -> bool:
+        if (runs := self._declined.pop(key, 0)) > 1:
+            self._declined[key] = runs - 1
+        return runs > 0
+
+    def note_move(self, opening: int) -> None:
+        """Record that a transaction with this ``opening_of`` has needed the leader later."""
+        _remember(self._declined, opening, self.moved_runs)
 
     def choose(self, statement: Statement, *, must_leave: bool = False) -> ReaderPlace | None:
         """The reader for a statement. None if a server is better, unless it ``must_leave``."""
@@ -123,6 +136,11 @@ class Readers(dict[int, ReaderPlace]):
             _remember(self._declined, hash(statement.query), DECLINED_RUNS)
         else:
             reader.avoided_until = self._view.clock() + AVOID_SECONDS
+
+
+def opening_of(begin: Begin) -> int:
+    """What transactions have in common that begin with the same text, in the same access mode."""
+    return hash((begin.statement.query, begin.read_only)) if begin.statement else 0
 
 
 def _rotated(readers: list[ReaderPlace], shift: int) -> list[ReaderPlace]:

@@ -23,6 +23,7 @@ from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.readers import opening_of
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.session.failures import RequestFailed, leader_switched, rows_lost
 from rayft.actors.database.gateway.session.options import own_metadata
@@ -76,6 +77,7 @@ class Transaction:
         "_left",
         "_metadata",
         "_notify",
+        "_opening",
         "_term",
         "_unwritten",
         "begin",
@@ -104,6 +106,7 @@ class Transaction:
         self._deadline = delivery.view.clock() + delivery.queries.seconds(begin.timeout_ms)
         self._index = 0  # the log index of the state that the transaction reads
         self._left = 0  # the reader that it has moved from, if results are open there
+        self._opening = 0  # its ``opening_of``, if there are readers, until it needs the leader
         self._unwritten = False  # the server has said that there is nothing to commit
 
     def run(self, statement: Statement) -> Steps[Result]:
@@ -115,6 +118,9 @@ class Transaction:
                 return Result(reply, self.begin.id, self.server, reply.committed)
             request = Run(transaction=self.begin.id, statement=statement)
             reply = yield from self._ask(request, self.server)
+            if self._opening and not reply.unwritten and reply.status is not Status.FAILED:
+                self._delivery.readers.note_move(self._opening)
+                self._opening = 0
             if reply.status is not Status.DECLINED:
                 return Result(self._checked(reply), request.id, self.server)
             reply = yield from self._move_to_leader(statement, reply)
@@ -143,6 +149,8 @@ class Transaction:
         """Have a server begin the transaction; with ``away``, a follower if there is one."""
         begin, delivery = self.begin, self._delivery
         begin.statement, answer = statement, None
+        if delivery.readers and not (begin.autocommit or begin.moved):
+            self._opening = opening_of(begin)
         if (delivery.readers or delivery.reader_suspects) and delivery.readers.may_take(begin):
             begin.timeout_ms = self._ms_left()
             answer = yield from delivery.offer(self._client, begin)

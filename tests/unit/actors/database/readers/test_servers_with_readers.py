@@ -260,7 +260,7 @@ def test_searches_in_heap_indexes_stay_on_the_server(checkpointed: bool) -> None
         "CALL db.index.fulltext.queryNodes('words', '77') YIELD node RETURN count(node)",
     ):
         assert in_server(cluster, server, search) == [[2]]
-        assert begun(cluster, server, COUNT, **LINEARIZABLE).run(search) == [[2]]
+        assert begun(cluster, server, f"RETURN {len(search)}", **LINEARIZABLE).run(search) == [[2]]
     schema = cluster.readers(server)[0].reader.follower.replica.database.head.schema
     assert [index.size for index in schema.shared] == [0, 0]
 
@@ -324,6 +324,22 @@ def test_a_new_leader_takes_a_transaction_if_its_rows_are_the_same(
         assert transaction.run(RAISE) == [[8]] and transaction.commit()
     else:
         assert code_of(transaction.run, RAISE) == codes.OUTDATED
+
+
+def test_transactions_that_usually_write_later_begin_on_the_leader() -> None:
+    cluster, server = filled()
+
+    def begins_in_reader(later: str, **mode: Any) -> bool:
+        (transaction := cluster.begin(server, **mode)).run(SEVEN)
+        was_in_reader = transaction.is_in_reader
+        transaction.run(later)
+        transaction.commit()
+        return was_in_reader
+
+    runs = choosing.Readers.moved_runs
+    assert [begins_in_reader(RAISE) for _ in range(runs + 2)] == [True] + [False] * (runs + 1)
+    assert begins_in_reader(COUNT, **LINEARIZABLE) and in_reader(cluster, server, SEVEN)
+    assert [begins_in_reader(COUNT) for _ in range(runs + 2)] == [False] * runs + [True] * 2
 
 
 def test_a_result_stays_in_its_reader_while_its_transaction_writes() -> None:
