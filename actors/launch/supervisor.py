@@ -40,7 +40,7 @@ from rayft.actors.base.errors import (
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.gateway_actor import GatewayActor
-from rayft.actors.database.readers.sizing import gateways_wanted, usable_cores
+from rayft.actors.database.readers.sizing import gateways_afforded, gateways_wanted, usable_cores
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.server.server_actor import ServerActor
 from rayft.actors.database.server.server_settings import ServerSettings
@@ -52,6 +52,7 @@ from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
 from rayft.actors.launch.readiness import OPEN_SECONDS_MAX, wait_until_applied
 from rayft.actors.platform.placement import on_node
+from rayft.actors.platform.process_memory import machine_bytes
 
 __all__ = ["Supervisor"]
 
@@ -365,9 +366,9 @@ class Supervisor:
         bolt, server_id = self._plan.bolt, plan.member.server_id
         if bolt.dealt and bolt.plain and sys.platform == "linux":
             members = self._plan.coordination.members
-            servers = sum(member.host == plan.member.host for member in members)
-            wanted = gateways_wanted(usable_cores(), max(servers, 1), self._plan.queries.readers)
-            bolt = replace(bolt, processes=wanted)
+            servers = max(sum(member.host == plan.member.host for member in members), 1)
+            wanted = gateways_wanted(usable_cores(), servers, self._plan.queries.readers)
+            bolt = replace(bolt, processes=min(wanted, gateways_afforded(machine_bytes(), servers)))
         if bolt.processes > 1:
             bolt = replace(bolt, secret=secrets.token_urlsafe(32))
         return self._bolt_settings.setdefault(server_id, bolt)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from rayft.actors.platform.process_memory import cgroup_folders
 
-__all__ = ["Demand", "gateways_wanted", "readers_max", "usable_cores"]
+__all__ = ["Demand", "gateways_afforded", "gateways_wanted", "readers_max", "usable_cores"]
 
 # Where a server may have so many readers, one runs without any load: for the first long read.
 PLENTY = 4
@@ -25,6 +25,8 @@ BUSY_PART = 0.6
 CORES_PER_GATEWAY = 4
 # Every gateway process of a cluster watches every other one.
 GATEWAYS_MAX = 8
+# A further process takes 50 MiB and more, out of the tenth of the memory that servers leave free.
+BYTES_PER_GATEWAY = 2**30
 # A reader is kept for so long after it was last needed.
 KEPT_SECONDS = 300.0
 
@@ -49,6 +51,11 @@ def gateways_wanted(cores: int, servers: int, readers: int | None = None) -> int
     """The gateway processes of each of a machine's ``servers``, beside so many ``readers``."""
     wanted = max(cores // servers // CORES_PER_GATEWAY, (readers or 0) // 2, 1)
     return min(wanted, GATEWAYS_MAX)
+
+
+def gateways_afforded(machine_bytes: int, servers: int) -> int:
+    """The most gateway processes for each of the ``servers`` that share so much memory."""
+    return max(machine_bytes // servers // BYTES_PER_GATEWAY - 1, 1)
 
 
 def readers_max(cores: int, servers: int) -> int:

@@ -10,6 +10,7 @@ import pytest
 from rayft.actors.database.readers.sizing import (
     KEPT_SECONDS,
     Demand,
+    gateways_afforded,
     gateways_wanted,
     readers_max,
     usable_cores,
@@ -71,3 +72,8 @@ def test_gateways_follow_cores_and_readers(
     cores: int, servers: int, readers: int | None, gateways: int
 ) -> None:
     assert gateways_wanted(cores, servers, readers) == gateways
+
+
+@pytest.mark.parametrize(("gib", "servers", "most"), [(1, 3, 1), (2, 1, 1), (4, 1, 3), (16, 3, 4)])
+def test_a_small_container_on_a_large_host_gets_few_gateways(gib, servers, most) -> None:
+    assert gateways_afforded(gib * 2**30, servers) == most
