@@ -55,5 +55,10 @@ class BoltSettings:
     # For Python handles, if several processes must accept the same one; else each draws its own.
     secret: str = field(default="", repr=False)
 
+    @property
+    def has_dealer(self) -> bool:
+        """Whether the first process deals. A command of 0.4.0 gives its processes no secret."""
+        return self.dealt and bool(self.secret)
+
 
 DEFAULT_BOLT = BoltSettings()

@@ -126,7 +126,7 @@ class Gateway:
         Returns the fields of this gateway's ``Introduction``, or ``{"refused": why}``.
         """
         configure_logs(Path(self._directory) / "log" / "gateway.log", self._home)
-        is_sibling = self._bolt.dealt and process > 0
+        is_sibling = self._bolt.has_dealer and process > 0
         if self._bolt.authentication.enabled:
             # Several processes cannot rotate one file, so siblings leave that to the first one.
             name = f"audit-{process}.log" if process and not is_sibling else "audit.log"
@@ -145,7 +145,7 @@ class Gateway:
         try:
             self._listener = Listener(self._bolt, admission, self._frontend.greet)
             if not is_sibling:
-                shared = self._bolt.processes > 1 and not self._bolt.dealt
+                shared = self._bolt.processes > 1 and not self._bolt.has_dealer
                 await self._listener.open(host, port, shared=shared, first=first)
         except ConfigurationError as error:
             return {"refused": str(error)}
@@ -154,11 +154,14 @@ class Gateway:
             return {
                 "refused": f"{reason}. Stop the program that uses it, or choose another --port."
             }
+        place, authenticator = meeting_place(self._frontend.secret), self._frontend.authenticator
         if is_sibling:
-            self._sibling = Sibling(meeting_place(self._frontend.secret), self._listener.take)
+            authenticator.defer_to(place)
+            self._sibling = Sibling(place, self._listener.take)
             self._background(self._ask_for_connections(self._sibling))
-        elif self._bolt.dealt and self._bolt.processes > 1:
-            self._listener.deal_at(meeting_place(self._frontend.secret))
+        elif self._bolt.has_dealer:
+            self._listener.deal_at(place)
+            self._background(authenticator.serve_siblings(place))
         self._handles = HandleListener(admission, self._frontend.greet_handle)
         self._handles.open_local(Path(self._directory).parent, port)
         certificate = ""

@@ -7,6 +7,7 @@ the sibling says that they have ended. So the limits hold for the gateway as a w
 
 Both ends belong to an event loop, and talk on a Unix socket in Linux's abstract namespace. A
 message is the number of a connection: with its socket when it is dealt, and alone when it ends.
+A sibling's question for the first process, and its answer, have a connection of their own.
 """
 
 from __future__ import annotations
@@ -16,24 +17,51 @@ import hashlib
 import itertools
 import socket
 from collections import deque
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable
+from contextlib import closing, suppress
 from functools import partial
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.rpc.connection import is_same_user
 
-__all__ = ["Dealer", "Sibling", "meeting_place"]
+__all__ = ["Dealer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
 # The first process keeps so many clients for itself, so that a small application needs no other.
 KEPT_MIN = 4
 _NUMBER_BYTES = 8
+_QUESTIONS = "-questions"  # ends the name of the socket for them
 
 
 def meeting_place(secret: str) -> str:
     """The name of the socket of the gateway whose processes have this secret."""
     return "\0rayft-gateway-" + hashlib.sha256(secret.encode()).hexdigest()[:32]
+
+
+async def ask_first(place: str, question: bytes) -> bytes:
+    """Return the first process's answer; it is empty if that process is gone."""
+    with suppress(OSError):
+        reader, writer = await asyncio.open_unix_connection(place + _QUESTIONS)
+        with closing(writer):
+            if is_same_user(writer.get_extra_info("socket")):
+                writer.write(question)
+                writer.write_eof()
+                return await reader.read()
+    return b""
+
+
+async def answer_siblings(place: str, answer: Callable[[bytes], Awaitable[bytes]]) -> None:
+    """Answer each ``ask_first``, until this task is cancelled."""
+
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with suppress(OSError), closing(writer):
+            if is_same_user(writer.get_extra_info("socket")) and (question := await reader.read()):
+                writer.write(await answer(question))
+
+    try:
+        await (await asyncio.start_unix_server(serve, place + _QUESTIONS)).serve_forever()
+    except OSError as error:
+        log.warning("each process counts wrong passwords by itself", reason=str(error))
 
 
 def _new_socket() -> socket.socket:

@@ -14,7 +14,8 @@ It belongs to the login (``users.py``), which a new password ends.
 Wrong passwords are counted by user and address together, so that nobody can shut a user out from
 elsewhere, and by address alone, with more patience, for those who try one name after the other.
 Three mistakes are free; from then on each doubles the wait. The table is bounded: who has been
-quiet for longest is forgotten first.
+quiet for longest is forgotten first. Processes to which connections are dealt have new passwords
+checked by the gateway's first process, so there is one such table.
 """
 
 from __future__ import annotations
@@ -22,11 +23,12 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import hmac
+import json
 import secrets
 import time
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, fields
+from dataclasses import asdict, dataclass, fields
 from typing import TYPE_CHECKING, Any
 
 from rayft.actors.base.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
@@ -44,6 +46,7 @@ from rayft.actors.database.gateway.cluster.client import CLUSTER, Login
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost
 from rayft.actors.database.gateway.connections.admission import address_key
+from rayft.actors.database.gateway.connections.dealing import answer_siblings, ask_first
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.rpc.requests import ChangeUsers, Identify, ShowUsers, StateRequest
 from rayft.bolt import status as codes
@@ -122,6 +125,7 @@ class Authenticator:
         self._proven: OrderedDict[int, bytes] = OrderedDict()  # by login
         self._turn = asyncio.Lock()  # one password at a time
         self._waiting = 0
+        self._first = ""  # the meeting place of the process that checks passwords for this one
         self._tokens: TokenVerifier | None = None
         if settings.oidc is not None:
             from rayft.actors.database.gateway.security import tokens  # only then is PyJWT loaded
@@ -174,6 +178,10 @@ class Authenticator:
     async def _prove_slowly(
         self, identity: _Identity, name: str, password: str, host: str
     ) -> _Identity:
+        if self._first and self._is_proven(identity, password):
+            return identity
+        if self._first and (proven := await self._ask_first(name, password, host)):
+            return proven
         wait = self._failures.wait(name, host)
         if wait > 0:
             raise LoginRefused(
@@ -195,6 +203,40 @@ class Authenticator:
         self._failures.forgive(name, host)
         return identity
 
+    # ----------------------------------------------------------------- further processes
+
+    def defer_to(self, place: str) -> None:
+        """Have the gateway's first process check new passwords, whenever it runs."""
+        self._first = place
+
+    async def serve_siblings(self, place: str) -> None:
+        """Check passwords for the processes that defer to this one, until cancelled."""
+        await answer_siblings(place, self._answer_sibling)
+
+    async def _answer_sibling(self, question: bytes) -> bytes:
+        answer: dict[str, Any]
+        try:
+            answer = asdict(await self._prove(*json.loads(question)))
+        except LoginRefused as error:
+            answer = {"refused": [error.code, error.message, error.user]}
+        except NotDone as error:
+            answer = {"overloaded" if isinstance(error, Overloaded) else "not_done": str(error)}
+        return json.dumps(answer).encode()
+
+    async def _ask_first(self, name: str, password: str, host: str) -> _Identity | None:
+        """Do as ``_prove`` in the first process. Returns None if that is gone."""
+        if not (data := await ask_first(self._first, json.dumps([name, password, host]).encode())):
+            return None
+        answer = json.loads(data)
+        if "refused" in answer:
+            raise LoginRefused(*answer["refused"])
+        if "overloaded" in answer:
+            raise Overloaded(answer["overloaded"])
+        if "not_done" in answer:
+            raise NotLeader(answer["not_done"])
+        self._remember(identity := _identity(answer), password)
+        return identity
+
     # ----------------------------------------------------------------- passwords
 
     def _digest(self, identity: _Identity, password: str) -> bytes:
@@ -214,10 +256,13 @@ class Authenticator:
         right = await matches_aside(password, identity.password or NO_PASSWORD)
         if not right or identity.password is None or identity.suspended:
             return False
+        self._remember(identity, password)
+        return True
+
+    def _remember(self, identity: _Identity, password: str) -> None:
         self._proven[identity.login] = self._digest(identity, password)
         while len(self._proven) > PROVEN_MAX:
             self._proven.popitem(last=False)
-        return True
 
     # ----------------------------------------------------------------- servers
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
+import sys
 from base64 import b64encode
 from collections.abc import Iterator
 from typing import Any
@@ -16,6 +18,7 @@ from websockets.http11 import Request
 
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
+from rayft.actors.database.gateway.connections.dealing import meeting_place
 from rayft.actors.database.gateway.connections.metrics import Metrics
 from rayft.actors.database.gateway.connections.pages import Pages
 from rayft.actors.database.gateway.first_handle import FirstHandleEndpoint
@@ -23,6 +26,7 @@ from rayft.actors.database.gateway.security.authentication import (
     NO_ADMINISTRATOR,
     NOT_NEEDED,
     Authenticator,
+    LoginRefused,
 )
 
 ADMIN = ("ada", "first")
@@ -68,6 +72,34 @@ def test_the_first_administrator_is_there_on_every_server(cluster: BoltCluster) 
             ["ada", ["admin"]]
         ]
         assert ask(cluster, ADMIN, "SHOW CURRENT ROLE", server) == [["admin"]]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has several processes")
+def test_the_processes_of_a_gateway_count_wrong_passwords_together(cluster: BoltCluster) -> None:
+    name, password = new_user(cluster, "dealt")
+    place, settings = meeting_place(secrets.token_hex()), AuthenticationSettings(enabled=True)
+    first, *siblings = (Authenticator(cluster.routers[1], settings, lambda: 0.0) for _ in range(4))
+
+    async def outcome(process: Authenticator, given: str, host: str = "192.0.2.1") -> str:
+        token = {"scheme": "basic", "principal": name, "credentials": given}
+        try:
+            return (await process.log_on(token, host)).name
+        except LoginRefused as error:
+            return error.code.rpartition(".")[2]
+
+    async def test() -> list[str]:
+        for sibling in siblings:
+            sibling.defer_to(place)
+        found = [await outcome(siblings[0], password)]  # while the first process is away
+        serving = asyncio.create_task(first.serve_siblings(place))
+        await asyncio.sleep(0)
+        found += [await outcome(process, "wrong") for process in (*siblings, first, siblings[1])]
+        found.append(await outcome(siblings[2], password, "192.0.2.2"))
+        serving.cancel()
+        return found
+
+    refused = ["Unauthorized"] * 3 + ["AuthenticationRateLimit"] * 2
+    assert cluster.wait(test()) == [name, *refused, name]
 
 
 def test_users_list_and_close_their_own_connections_only(cluster: BoltCluster) -> None:

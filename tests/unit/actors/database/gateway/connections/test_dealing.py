@@ -6,10 +6,11 @@ import asyncio
 import secrets
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 
 import pytest
 
-from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT
+from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.connections.dealing import KEPT_MIN, Sibling, meeting_place
 from rayft.actors.database.gateway.connections.listener import Listener
@@ -89,6 +90,13 @@ def test_plain_bolt_is_spread_evenly_and_counted_by_the_first_process() -> None:
         await gateway.stop()
 
     asyncio.run(test())
+
+
+def test_the_workers_of_an_older_command_go_on_sharing_their_port() -> None:
+    settings = replace(DEFAULT_BOLT, processes=4, secret="drawn")
+    older = object.__new__(BoltSettings)
+    older.__setstate__(settings.__getstate__()[:-2])
+    assert settings.has_dealer and older.processes == 4 and not older.has_dealer
 
 
 def test_near_its_limit_a_gateway_deals_no_connection() -> None:
