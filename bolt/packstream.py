@@ -306,18 +306,16 @@ def _unpack_map(
     below = depth - 1
     for _ in range(count):
         marker = data[at]
-        if 0x80 <= marker < 0x90:
-            stop = at + marker - 0x7F
-            if stop > reading.end:
-                raise IndexError
-            key = data[at + 1 : stop].decode()
-            at = stop
+        if marker >> 4 == 8:
+            start = at + 1
+            at += marker - 0x7F
         elif marker in _STRINGS:
             start, at = _sized(data, at + 1, marker, reading.end)
-            key = data[start:at].decode()
         else:
             raise PackStreamError(f"a map key at byte {at} is not a string (marker {marker:02x})")
-        if (marker := data[at]) in _NUMBERS:
+        marker = data[at]  # before the key is decoded, which may be cut short
+        key = data[start:at].decode()
+        if marker in _NUMBERS:
             read, length = _NUMBERS[marker]
             (entries[key],) = read(data, at)
             at += length

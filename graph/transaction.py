@@ -79,11 +79,11 @@ class Transaction:
         "_has_schema",
         "_limits",
         "_loans",
-        "_now",
         "_overlay",
         "_pending",
         "_shared",
         "base",
+        "began",
         "code_generation",
         "failed",
         "random",
@@ -141,7 +141,7 @@ class Transaction:
         self._limits = limits
         # For the memory of its writes, each with the number of steps up to its statement's end.
         self._loans: tuple[tuple[int, Loan], ...] = ()
-        self._now = now
+        self.began = now
         self._clock = clock
         self.random = random
         self._cursors: list[weakref.ref[_Cursor]] = []
@@ -189,7 +189,11 @@ class Transaction:
         """
         if may_wait and self._declined is prepared:
             return None
-        return self._small(prepared, parameters or {}, may_wait=may_wait)
+        try:
+            return self._generated(prepared, parameters or {}, may_wait)
+        except CorruptionError:
+            self._overlay, self.failed = None, True
+            raise
 
     def run(
         self,
@@ -203,10 +207,8 @@ class Transaction:
             GraphError: the statement failed and so did the transaction. A read may fail later,
                 while its result is pulled; that changes nothing of the transaction.
         """
-        if part[1] == 1 and self._declined is not prepared:
-            small = self._small(prepared, parameters or {}, may_wait=True)
-            if small is not None:
-                return small
+        if part[1] == 1 and (small := self.run_small(prepared, parameters, may_wait=True)):
+            return small
         self._declined = None
         if self.failed:
             raise GraphError(
@@ -264,38 +266,29 @@ class Transaction:
 
     def _execution(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Execution:
         profile = Profile(self._limits.clock) if prepared.mode is Mode.PROFILE else None
-        now = self._now if self._clock is None else self._clock()
+        now = self.began if self._clock is None else self._clock()
         world = (now, self.random, self._limits)
         execution = new_execution(self.root, parameters, *world, prepared.argument, profile)
-        execution.context.begun = self._now
+        execution.context.begun = self.began
         execution.context.prepare = self._engine.prepare
         return execution
 
     # ----------------------------------------------------------------- generated functions
 
-    def _small(
-        self, prepared: Prepared, parameters: Mapping[str, Any], *, may_wait: bool
-    ) -> Result | None:
-        try:
-            return self._generated(prepared, parameters, may_wait=may_wait)
-        except CorruptionError:
-            self._overlay, self.failed = None, True
-            raise
-
     def _generated(
-        self, prepared: Prepared, parameters: Mapping[str, Any], *, may_wait: bool
+        self, prepared: Prepared, parameters: Mapping[str, Any], may_wait: bool
     ) -> Result | None:
-        writes = prepared.kind == "write"
-        if self.failed or not prepared.may_batch or prepared.shape.pieces or self.base.dangling:
+        shape, writes = prepared.shape, prepared.kind == "write"
+        if self.failed or not prepared.may_batch or shape.pieces or self.base.dangling:
             return None
         if writes and (self.read_only or self._has_schema):
             return None
         if prepared.literals:
             parameters = {**parameters, **prepared.literals}
-        if not prepared.shape.analysed.parameters <= parameters.keys():
+        if not shape.analysed.parameters <= parameters.keys():
             return None
         try:
-            generated = prepared.shape.executable(self.base).generated
+            generated = shape.executable(self.base).generated
         except CorruptionError:
             raise
         except GraphError:
@@ -310,19 +303,18 @@ class Transaction:
         if program is None:
             return None
         graph = self._writable() if writes else self._overlay or self.root
-        new_context = partial(self._context, parameters)
+        new_context, counters = partial(self._context, parameters), None
         columns = generated.run(policy, graph, parameters, self._limits, new_context)
         if columns is None:
             if writes:
                 self._overlay = None  # it may hold a part of this statement
             return None
-        counters = self._keep_changes() if writes else None
-        if writes and counters is None:
+        if writes and (counters := self._keep_changes()) is None:
             return None
         self._declined = None
         held = [(len(columns[0]), columns)] if columns and columns[0] else []
         result = Result(prepared.fields, iter(held), prepared.query_type, counters, held=held)
-        if prepared.shape.remarks:
+        if shape.remarks:
             # A name that the base does not know may be among the pending changes.
             result.notifications = notifications_of(prepared, self.base)
             if result.notifications and self._overlay and self._overlay.has_new_names:
@@ -366,8 +358,8 @@ class Transaction:
         return counters
 
     def _context(self, parameters: Mapping[str, Any]) -> Context:
-        now = self._now if self._clock is None else self._clock()
-        return Context(self.base, parameters, now, self.random, begun=self._now)
+        now = self.began if self._clock is None else self._clock()
+        return Context(self.base, parameters, now, self.random, begun=self.began)
 
     # ----------------------------------------------------------------- reads
 
@@ -450,7 +442,7 @@ class Transaction:
         What one has done is taken back if it fails, so ON ERROR means what it says.
         """
         run = BatchedStatement(
-            prepared, parameters, now=self._now, random=self.random, limits=self._limits
+            prepared, parameters, now=self.began, random=self.random, limits=self._limits
         )
         self._own_root()
         while (step := run.next(lambda: self.root.fork())) is not None:

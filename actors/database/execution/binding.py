@@ -3,9 +3,6 @@
 A ``Bound`` is valid for one state of the users and the directory (``Guard.version``), and one
 record of its database. New functions make new engines, whose statements have other shapes. The
 schema is no part of it: a shape has a plan for each schema (``graph/cypher/prepared.py``).
-
-Nothing here needs a server. With the users, the directory and a root that no longer changes, any
-thread of any process can run a small read.
 """
 
 from __future__ import annotations
@@ -14,7 +11,7 @@ from collections.abc import Mapping
 from functools import cache, partial
 from typing import Any, NoReturn
 
-from msgspec import Struct, structs
+from msgspec import Struct
 
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution.engine_factory import NewEngine, library_engine
@@ -26,9 +23,8 @@ from rayft.actors.database.rpc.requests import Request
 from rayft.graph.cypher.masking import ALL_LITERALS, masked_text
 from rayft.graph.cypher.prepared import Shape
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.engine import Engine, Prepared, QueryLimits, Result, Transaction
+from rayft.graph.engine import Engine, Prepared, QueryLimits
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.store import Root
 
 __all__ = ["Binder", "Bound"]
 
@@ -45,7 +41,6 @@ class Bound(Struct, frozen=True):
 
     version: int  # of the guard that has allowed it
     record: DatabaseRecord
-    engine: Engine
     rights: frozenset[Demand]  # that its text needs
     writes: bool  # to the graph, the schema or the projections
     limits: QueryLimits  # without a deadline
@@ -97,8 +92,7 @@ class Binder:
         self.guard.check_rights(user, record, rights)
         writes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
         query, query_limits = self._queries.get(shape) or _masked(text), self.limits(user, record)
-        engine = self.engine(record)
-        bound = Bound(version, record, engine, frozenset(rights), writes, query_limits, query)
+        bound = Bound(version, record, frozenset(rights), writes, query_limits, query)
         if len(self._bindings) >= BINDINGS_MAX or len(self._queries) > SHAPES_MAX:
             self._bindings, self._queries = {}, {}
         if len(text) <= _KEPT_CHARS_MAX:
@@ -119,27 +113,6 @@ class Binder:
             restrictions=self.guard.restrictions(user, record),
             nested_properties=self.settings.allows_nested(record),
         )
-
-    def run_read(
-        self,
-        bound: Bound,
-        prepared: Prepared,
-        root: Root,
-        parameters: Mapping[str, Any],
-        deadline: float,
-    ) -> Result | None:
-        """Run a read outside of any transaction. Returns None if it is not small, or fails."""
-        runtime, query_limits = self._runtime, structs.replace(bound.limits, deadline_s=deadline)
-        work = Transaction(
-            bound.engine,
-            root,
-            None,
-            now=runtime.now(),
-            random=runtime.rng,
-            read_only=True,
-            limits=query_limits,
-        )
-        return work.run_small(prepared, parameters)
 
 
 def _masked(text: str) -> str:

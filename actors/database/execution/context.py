@@ -28,7 +28,6 @@ from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.writes.conflict_keys import ConflictKeys
-from rayft.graph.values.temporal.values import Moment
 
 __all__ = [
     "OWN_GATEWAY",
@@ -86,7 +85,6 @@ class OpenTransaction(Struct, eq=False):
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
     parameters_loan: object = None  # of the memory that its last large request takes
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
-    began: Moment | None = None  # its time of day, once it has started on a view
     mutex: RLock = field(default_factory=RLock)  # held while a statement runs
 
     @property
@@ -110,10 +108,8 @@ class OpenTransaction(Struct, eq=False):
         """Whether committing the transaction may take a log entry."""
         if not self.may_write:
             return self.autocommit
-        work, key = self.work, self.idempotency_key
-        if work is None or not work.write_set.empty:
-            return True
-        return is_own_key(key)
+        work = self.work
+        return work is None or not work.write_set.empty or is_own_key(self.idempotency_key)
 
     def on(self, event: Event, reason: Reason | None = None) -> Stage | None:
         """Move as ``stages.py`` says. Returns the stage that is left; None if it is too late."""
@@ -122,7 +118,8 @@ class OpenTransaction(Struct, eq=False):
             if (after := MOVES[before].get(event)) is None:
                 return None
             self.stage = after
-            self.aborted = None if after in PAST_ABORT else self.aborted or reason
+            if reason or self.aborted:
+                self.aborted = None if after in PAST_ABORT else self.aborted or reason
         return before
 
     def run(self) -> None:

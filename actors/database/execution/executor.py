@@ -50,7 +50,7 @@ from rayft.actors.database.execution.scheduler import Replies, Scheduler
 from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc.dialects import DIALECTS
-from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import (
     Backup,
     Begin,
@@ -60,6 +60,7 @@ from rayft.actors.database.rpc.requests import (
     FindDatabase,
     Pull,
     ReadPart,
+    Request,
     Restore,
     Rollback,
     SetLanguage,
@@ -71,11 +72,8 @@ from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.storage.store import Root
-from rayft.graph.values.temporal.values import Moment
 
 __all__ = ["Executor"]
-
-_SUCCESSES = (Status.DONE, Status.MORE, Status.PARTIAL)
 
 
 class Executor:
@@ -349,38 +347,26 @@ class Executor:
 
     def _start(self, transaction: OpenTransaction) -> View:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""
-        database, view, runtime = transaction.database, transaction.view, self.runtime
+        database, view = transaction.database, transaction.view
         assert view is not None, "the transaction has begun"
         query_limits = self.limits_of(transaction)
         if not transaction.may_write:
-            explicit, began = not transaction.autocommit, transaction.began or runtime.now()
-            work = self.reader(database, view.root, query_limits, explicit=explicit, now=began)
-            transaction.work, transaction.began = work, began
+            explicit = not transaction.autocommit
+            transaction.work = self.reader(database, view.root, query_limits, explicit=explicit)
             return view
-        newest = database.leader_view
+        newest, begin = database.leader_view, transaction.request
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
-        assert view.ids is not None and isinstance(transaction.request, Begin), "a leader's view"
-        serializable = transaction.request.serializable
+        assert view.ids is not None and type(begin) is Begin, "a leader's view"
+        engine = self.binder.engine(database.record)
         recording = transaction.recording = Recording(
-            self.binder.engine(database.record),
-            view.root,
-            view.ids,
-            query_limits,
-            runtime,
-            serializable,
+            engine, view.root, view.ids, query_limits, self.runtime, begin.serializable
         )
-        transaction.work, transaction.began = recording.work, recording.began
+        transaction.work = recording.work
         return view
 
     def reader(
-        self,
-        database: Database,
-        root: Root,
-        query_limits: QueryLimits,
-        *,
-        explicit: bool = False,
-        now: Moment | None = None,
+        self, database: Database, root: Root, query_limits: QueryLimits, *, explicit: bool = False
     ) -> Transaction:
         """Make a read-only transaction of the engine on ``root``."""
         runtime = self.runtime
@@ -388,7 +374,7 @@ class Executor:
             self.binder.engine(database.record),
             root,
             None,
-            now=now or runtime.now(),
+            now=runtime.now(),
             random=runtime.rng,
             read_only=True,
             limits=query_limits,
@@ -468,7 +454,7 @@ class Executor:
         reply = whole_reply(
             context.request.id, statement, result, name, index, seconds, autocommit=autocommit
         )
-        sent = None if recording is None else recording.keep(context.request.id, reply)
+        sent = None if recording is None else recording.keep(reply)
         if reply is not None:
             return reply
         is_read = autocommit and context.bound is not None and not context.bound.writes
@@ -532,18 +518,28 @@ class Executor:
                 context.on_reply(context, reply)
                 continue
             self.query_log.record(context, reply, now)
-            transaction = context.transaction
-            if type(context.request) is Begin and transaction and reply.status in _SUCCESSES:
-                reply.database = transaction.database_name
-            if transaction is not None and _ends(transaction, context, reply):
-                self.transactions.close(transaction)
-            elif transaction is not None:
-                transaction.running, transaction.used_at = None, now
-                event = Event.ANSWER if transaction.needs_log() else Event.ANSWER_UNWRITTEN
-                reply.unwritten = bool(transaction.on(event)) and event is Event.ANSWER_UNWRITTEN
+            if context.transaction is not None:
+                self._after_reply(context.transaction, context.request, reply, now)
             by_gateway.setdefault(context.gateway, []).append(reply.answering(context.request))
         for gateway, batch in by_gateway.items():
             self._send(gateway, batch)
+
+    def _after_reply(
+        self, transaction: OpenTransaction, request: Request, reply: Reply, now: float
+    ) -> None:
+        """Close a transaction that a reply ends, or let it wait for its next request."""
+        kind, has_succeeded = type(request), reply.status in SUCCESSES
+        if kind is Begin and has_succeeded:
+            reply.database = transaction.database_name
+        is_last = transaction.autocommit or kind is Commit or kind is Rollback
+        if not has_succeeded or (is_last and reply.status is Status.DONE):
+            self.transactions.close(transaction)
+            return
+        transaction.running, transaction.used_at = None, now
+        if transaction.needs_log():
+            transaction.on(Event.ANSWER)
+        else:
+            reply.unwritten = transaction.on(Event.ANSWER_UNWRITTEN) is not None
 
 
 def _check_write(transaction: OpenTransaction, prepared: Prepared) -> None:
@@ -569,12 +565,6 @@ def _check_one_transaction(prepared: Prepared) -> None:
 def _closed(transaction: OpenTransaction) -> NoReturn:
     """Raise the error of a transaction that another thread has closed just now."""
     raise (transaction.aborted or transaction_gone)()
-
-
-def _ends(transaction: OpenTransaction, context: RequestContext, reply: Reply) -> bool:
-    if reply.status is not Status.DONE:
-        return reply.status not in _SUCCESSES
-    return transaction.autocommit or type(context.request) in (Commit, Rollback)
 
 
 def _part(request: object) -> tuple[int, int]:

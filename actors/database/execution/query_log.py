@@ -108,9 +108,7 @@ class QueryLog:
         self._write = write
         self._user_name = user_name
         self._lock = threading.Lock()
-        self._entries: dict[
-            tuple[int, str], TextTotals
-        ] = {}  # by the database's number and the text
+        self._entries: dict[tuple[int, str], TextTotals] = {}  # by database number and text
         # The statements that have a cursor, by gateway and cursor.
         self._unread: dict[tuple[int, int], _Call] = {}
         self._second_began = 0.0
@@ -118,11 +116,13 @@ class QueryLog:
 
     def record(self, context: RequestContext, reply: Reply, now: float) -> None:
         """Count the reply to a request in its statement's totals."""
-        request, seconds = context.request, now - context.received
-        if type(request) in _STATEMENTS and context.statement is not None:
-            query = "" if context.bound is None else context.bound.query
-            if context.bound is not None and not context.bound.writes:
-                self.read_seconds += min(context.run_seconds, _EXAMINED_SECONDS) + _REQUEST_SECONDS
+        request, bound, run_seconds = context.request, context.bound, context.run_seconds
+        if bound is not None:
+            query = bound.query
+            if not bound.writes:
+                self.read_seconds += min(run_seconds, _EXAMINED_SECONDS) + _REQUEST_SECONDS
+        elif type(request) in _STATEMENTS and context.statement is not None:
+            query = ""  # it could not be prepared
         elif type(request) is Commit:
             query = "COMMIT"
         else:
@@ -132,7 +132,7 @@ class QueryLog:
                     self._add(call, context, reply, now)
             return
         entry = self._entries.get((context.database.record.number, query))
-        run_seconds = context.run_seconds
+        seconds = now - context.received
         is_small = seconds < self._slow_seconds and run_seconds < _EXAMINED_SECONDS
         if entry is not None and is_small and reply.status is _DONE:
             entry.add_small(reply.rows, seconds, seconds - run_seconds)

@@ -44,7 +44,6 @@ ROWS_BEFORE_COLUMNS = 256
 COLUMNS_ROWS_MAX = 4_096
 # So many heads and summaries are kept, without their times and bookmarks.
 _CACHED_MESSAGES_MAX = 1_024
-_PACKED_MS = [pack(ms) for ms in range(128)]
 _T_LAST = pack("t_last")
 
 
@@ -100,7 +99,7 @@ class Cursor:
             self._failure = error  # it belongs to the PULL
             reply = Reply(self.id, Status.PARTIAL, self._index)
         head = _head(tuple(self.result.fields), statement.qid, self._database, statement.dialect)
-        reply.head = _timed(head, clock() - self._started)
+        reply.head = frame(head + _ms(clock() - self._started))
         return reply
 
     def next_reply(
@@ -137,7 +136,7 @@ class Cursor:
             summary = _summary(
                 self.result, statement, self._database, bookmark, self._has_rows, self._unreadable
             )
-            tail = _timed(summary, clock() - self._started)
+            tail = frame(summary + _ms(clock() - self._started))
         return Reply(request, status, self._index, taken, b"", b"".join(parts), tail)
 
     def _advance(self, taken: int) -> bool:
@@ -215,8 +214,8 @@ def whole_reply(
     head = _head(result.fields, statement.qid, database, statement.dialect)
     bookmark = index if autocommit else None
     tail = _summary(result, statement, database, bookmark, count > 0, is_unreadable)
-    head, tail = _timed(head, seconds), _timed(tail, seconds)
-    return Reply(request_id, Status.DONE, index, count, head, body, tail)
+    ms = _ms(seconds)
+    return Reply(request_id, Status.DONE, index, count, frame(head + ms), body, frame(tail + ms))
 
 
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
@@ -226,8 +225,8 @@ def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Re
     database, rows = context.database.name, NO_ROWS if fields else OMITTED
     reply = context.reply(Status.DONE, index)
     summary = _encode_summary("w", database, None, rows, (), dialect, True, marks)
-    reply.head = _timed(_head(fields, -1, database, dialect), 0)
-    reply.tail = _timed(summary + _bookmarked(index), 0)
+    reply.head = frame(_head(fields, -1, database, dialect) + _ms(0))
+    reply.tail = frame(summary + _bookmarked(index) + _ms(0))
     return reply
 
 
@@ -235,10 +234,9 @@ def _cut(column: list[Any] | Vector, start: int, stop: int) -> Any:
     return column.slice(start, stop) if isinstance(column, Vector) else column[start:stop]
 
 
-def _timed(message: bytes, seconds: float) -> bytes:
-    """Complete a head or a summary with its time, and frame it."""
-    ms = int(seconds * 1000)
-    return frame(message + (_PACKED_MS[ms] if 0 <= ms < len(_PACKED_MS) else pack(ms)))
+def _ms(seconds: float) -> bytes:
+    """The time with which a head or a summary ends."""
+    return _cached_pack(int(seconds * 1000))
 
 
 @lru_cache(maxsize=_CACHED_MESSAGES_MAX)
@@ -304,4 +302,5 @@ def _bookmarked(index: int) -> bytes:
     return pack(bookmark_of(index)) + _T_LAST
 
 
+_cached_pack = lru_cache(maxsize=_CACHED_MESSAGES_MAX)(pack)
 _cached_summary = lru_cache(maxsize=_CACHED_MESSAGES_MAX)(_encode_summary)

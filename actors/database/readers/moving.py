@@ -53,12 +53,12 @@ def describe(context: RequestContext) -> Reply:
     """
     transaction = context.transaction
     assert transaction is not None and transaction.view is not None, "it has begun"
-    recording = transaction.recording
+    recording, work = transaction.recording, transaction.work
     obstacle = _NOT_RECORDED if recording is None else recording.obstacle
     moved = _Moved(
         transaction.database.record.number,
         transaction.view.index,
-        nanoseconds(transaction.began or 0),
+        nanoseconds(0 if work is None else work.began),
         context.received - transaction.began_at,
         [] if recording is None else recording.answered(context.statement),
         obstacle or (_UNREAD if transaction.cursors else ""),
@@ -94,7 +94,9 @@ def _adopt(
         engine = binder.engine(record)
         prepared = [engine.prepare(statement.request.query) for statement in moved.statements]
         for one in prepared:
-            transaction.rights |= binder.bind(context.request, record, one).rights
+            bound = binder.bind(context.request, record, one)
+            transaction.rights |= bound.rights
+            transaction.bound = transaction.bound or bound
         with transaction.mutex:
             query_limits, runtime = executor.limits_of(transaction), executor.runtime
             recording = Recording(
@@ -104,7 +106,7 @@ def _adopt(
             recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
             if kept is None:
                 recording.verify()
-            transaction.work, transaction.began = recording.work, recording.began
+            transaction.work = recording.work
             transaction.statements = max(len(prepared), 1)
             transaction.began_at -= moved.seconds
     except Exception as error:

@@ -15,6 +15,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from rayft.actors.base import limits
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import OwnLog, use_own_log
@@ -87,8 +89,9 @@ class DirectReads:
         if (totals := executor.query_log.totals_of(bound)) is None:
             return None
         began = database.used_at = clock()
-        parameters, deadline = decode_parameters(values, DIALECT), began + settings.seconds(ms)
-        result = executor.binder.run_read(bound, prepared, view.root, parameters, deadline)
+        query_limits = replace(bound.limits, deadline_s=began + settings.seconds(ms))
+        work = executor.reader(database, view.root, query_limits)
+        result = work.run_small(prepared, decode_parameters(values, DIALECT))
         if result is None or result.notifications or result.held is None:
             return None
         count, columns = result.held[0] if result.held else (0, [])

@@ -250,7 +250,6 @@ class Recording:
     ``work`` runs them on the transaction's present state.
     """
 
-    only_gds_writes = True  # all statements work on projections alone
     _last: _Statement  # the one that has run, and is not answered yet
     _obstacle = ""
     _is_replaying = False
@@ -269,22 +268,21 @@ class Recording:
         began: Moment | None = None,
     ) -> None:
         self.serializable = serializable
-        self.began = began or runtime.now()
         self._engine = engine
         self._inputs = _Inputs(allocator, runtime)
         self._limits = query_limits
         self._runtime = runtime
         self._statements: list[_Statement] = []
-        self._cursors: dict[int, int] = {}  # by the ids of requests, the places of their statements
-        self.work = self._begin(root)
+        self._cursors: list[int] = []  # the places of those whose rows a cursor has sent
+        self.work = self._begin(root, began or runtime.now())
         self.written = Written(root, self.work)
 
-    def _begin(self, root: Root) -> Transaction:
+    def _begin(self, root: Root, began: Moment) -> Transaction:
         return Transaction(
             self._engine,
             root,
             self._inputs,  # type: ignore[arg-type]
-            now=self.began,
+            now=began,
             random=self._runtime.rng,
             limits=self._limits,
             explicit=True,
@@ -318,14 +316,13 @@ class Recording:
         statement.ids, statement.counters = inputs.taken, result.counters
         return result
 
-    def keep(self, request_id: int, whole: Reply | None = None) -> SentRows | None:
+    def keep(self, whole: Reply | None = None) -> SentRows | None:
         """Keep the last statement, which is about to be answered. Raises ``LimitError``.
 
         Unless its ``whole`` reply is given, the caller enters the rows into what is returned.
         """
         statement, sent = self._last, self._last.request
         statement.told, statement.ends = whole, self.written.ends
-        self.only_gds_writes &= statement.prepared.shape.analysed.only_gds_writes
         self._bytes += STATEMENT_BYTES + len(sent.query) + len(sent.parameters)
         if self._bytes > limits.RECORDING_BYTES_MAX:
             most = f"{limits.RECORDING_BYTES_MAX >> 20} MiB"
@@ -338,14 +335,21 @@ class Recording:
                 )
             self._obstacle = f"its queries and parameters take more than {most}"
         if self._obstacle:
-            self._statements, self._cursors = [], {}
+            self._statements, self._cursors = [], []
             return None
         self._statements.append(statement)
         if whole is None:
             columns_max = inf if self.serializable else COLUMN_ROWS_MAX
             statement.told = SentRows(DIALECTS[sent.dialect], columns_max)
-            self._cursors[request_id] = len(self._statements) - 1
-        return statement.rows() if whole is None or len(whole.body) > KEPT_BYTES_MAX else None
+            self._cursors.append(len(self._statements) - 1)
+        elif len(whole.body) <= KEPT_BYTES_MAX:
+            return None
+        return statement.rows()
+
+    @property
+    def only_gds_writes(self) -> bool:
+        """Whether all kept statements work on projections alone."""
+        return all(one.prepared.shape.analysed.only_gds_writes for one in self._statements)
 
     def answered(self, unanswered: Statement | None) -> list[Answered]:
         """The kept statements, which have only read, without one whose first rows have failed."""
@@ -366,10 +370,10 @@ class Recording:
     def adopt(self, statements: Iterable[tuple[Prepared, Answered]], obstacle: str) -> None:
         """Keep statements that were answered elsewhere, before any runs here."""
         self._obstacle = obstacle
-        for number, (prepared, one) in enumerate(statements, 1):
+        for prepared, one in statements:
             seed = int(one.seed, 16) if one.seed else None
             self._last = _Statement(prepared, one.request, one.now_ns, seed, (), one.generated)
-            if (rows := self.keep(-number)) is not None:
+            if (rows := self.keep()) is not None:
                 rows.count, rows.has_more, rows.is_open = one.count, one.has_more, False
                 rows.foreign_digest = one.digest
 
@@ -392,7 +396,7 @@ class Recording:
     @property
     def obstacle(self) -> str:
         """Why the statements cannot run again; empty if they can."""
-        for statement in map(self._statements.__getitem__, self._cursors.values()):
+        for statement in map(self._statements.__getitem__, self._cursors):
             if not statement.rows().is_comparable:
                 return "one of its results is too large to be compared"
         return self._obstacle
@@ -425,7 +429,7 @@ class Recording:
             self._is_replaying = False
 
     def _move(self, root: Root, only_if_small: bool, *, runs_all: bool = False) -> bool:
-        work, statements = self._begin(root), self._statements
+        work, statements = self._begin(root, self.work.began), self._statements
         written, runs, changes, merged = Written(root, work), [], None, None
         is_long = len(statements) > SHORT_STATEMENTS_MAX
         if is_long and self._limits.restrictions is None and not runs_all:
@@ -446,7 +450,7 @@ class Recording:
         if merged is None:
             self._reach = self._saved = None
         else:
-            work, ends = self._begin(merged), statements[-1].ends
+            work, ends = self._begin(merged, work.began), statements[-1].ends
             work.take_writes(self.work, *ends)
             written, self._saved = self.written.go_on(root, work, ends), (merged, ends[0])
         self.work, self.written = work, written
@@ -460,7 +464,7 @@ class Recording:
         reach.add_steps(steps[self._steps_of(reach.count) : self._steps_of(len(statements))])
         for statement in statements[reach.count :]:
             reach.add(statement.prepared, statement.parameters())
-        unread = [place + 1 for place in self._cursors.values() if statements[place].rows().is_open]
+        unread = [place + 1 for place in self._cursors if statements[place].rows().is_open]
         return max([changes.last_affected(reach), *unread])
 
     def _steps_of(self, count: int) -> int:

@@ -12,9 +12,7 @@ from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.requests import Request, TokenUser
-from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.errors import GraphError
-from rayft.graph.storage.store import Root
 
 HASH = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA"
 ADA, BOB = Request(login=10), Request(login=11)
@@ -71,8 +69,9 @@ def test_an_altered_database_and_new_functions_are_bound_anew(binder):
     bound = bind(binder, ADA)
     nested = bind(binder, ADA, record=structs.replace(FIRST, nested_properties=True))
     assert (bound.limits.nested_properties, nested.limits.nested_properties) == (False, True)
+    bound = bind(binder, ADA)
     binder.set_functions({})
-    assert bind(binder, ADA).engine is not bound.engine
+    assert bind(binder, ADA) is not bound
 
 
 @pytest.mark.parametrize("limit", ["BINDINGS_MAX", "SHAPES_MAX"])
@@ -83,14 +82,7 @@ def test_the_cache_is_bounded(binder, monkeypatch, limit):
     assert len(binder._bindings) <= 4
 
 
-def test_a_read_runs_without_a_server_and_a_write_does_not(binder):
-    engine = binder.engine(FIRST)
-    engine.code_generation = ALWAYS
-
-    def run(text, deadline=1.0):
-        bound = bind(binder, ADA, text)
-        return binder.run_read(bound, engine.prepare(text), Root.empty(), {"x": 4}, deadline)
-
-    assert run("RETURN $x + 1").rows() == [(5,)]
-    assert run("RETURN $x + 1", deadline=-1.0) is None
-    assert run(WRITE) is None
+def test_explain_shares_no_binding_with_its_statement(binder):
+    assert not bind(binder, BOB, "EXPLAIN " + WRITE).writes
+    with pytest.raises(GraphError, match="Writing to the graph needs"):
+        bind(binder, BOB)
