@@ -20,7 +20,7 @@ server may use. A server answers or refuses, and never passes a request on.
 from __future__ import annotations
 
 import itertools
-from math import ceil
+from math import ceil, inf
 from typing import Any
 
 from msgspec import Struct, structs
@@ -275,10 +275,9 @@ class Delivery:
                 suspects.note_death(request, reader.id, self._clock())
             raise
         finally:
-            was_long = request.id in reader.running
-            reader.running.discard(request.id)
+            seconds = self._clock() - reader.running.pop(request.id, inf)
         if (statement := getattr(request, "statement", None)) is not None:
-            self.readers.note_answer(statement, was_long=was_long)
+            self.readers.note_answer(statement, seconds)
         if suspects:
             suspects.note_answer(request, self._clock())
         return reply

@@ -21,6 +21,9 @@ __all__ = ["ReaderChannel", "ReaderPlace", "Readers", "opening_of"]
 FILLED = 64
 # The same for a reader that is short of processor time.
 FILLED_IF_BUSY = 4
+# A statement is long once it has been in a query thread for so long. Many are there for a moment,
+# such as all in their first runs. Spreading those would have every reader plan every text.
+LONG_SECONDS = 0.05
 # With fewer readers, their server runs long reads too.
 READERS_ALONE_MIN = 4
 # A text that a reader has declined goes to servers for so many runs.
@@ -52,7 +55,11 @@ class ReaderPlace(Server):
     channel: ReaderChannel
     takes_reads: bool = True
     is_busy: bool = False
-    running: set[int] = field(default_factory=set)  # the ids of its long statements
+    # Since when each of its statements in query threads is there, by their ids.
+    running: dict[int, float] = field(default_factory=dict)
+
+    def long_count(self, now: float) -> int:
+        return sum(now - since >= LONG_SECONDS for since in self.running.values())
 
 
 class Readers(dict[int, ReaderPlace]):
@@ -112,20 +119,22 @@ class Readers(dict[int, ReaderPlace]):
         for reader in self._for_long if is_long else self._for_small:
             if reader.avoided_until <= now and reader.channel.connected:
                 filled = FILLED_IF_BUSY if reader.is_busy else FILLED
-                if not (is_long or reader.running) and reader.waiting < filled:
+                is_taken = is_long or (reader.running and reader.long_count(now))
+                if not is_taken and reader.waiting < filled:
                     return reader
                 usable.append(reader)
-        best = min(usable, key=lambda one: (len(one.running), one.waiting), default=None)
+        best = min(usable, key=lambda one: (one.long_count(now), one.waiting), default=None)
         if best is None or must_leave:
             return best
         if not is_long:
-            return None if best.running else best
+            return None if best.long_count(now) else best
         server = self._view.servers.get(best.introduction.server_id)
         is_alone = server is None or len(usable) >= READERS_ALONE_MIN
         return best if is_alone or (server and best.waiting <= server.waiting) else None
 
-    def note_answer(self, statement: Statement, *, was_long: bool) -> None:
-        if was_long:
+    def note_answer(self, statement: Statement, seconds: float) -> None:
+        """Record whether a statement is long, by its ``seconds`` in a query thread."""
+        if seconds >= LONG_SECONDS:
             _remember(self._long, hash(statement.query), 1)
         elif self._long:
             self._long.pop(hash(statement.query), None)

@@ -178,7 +178,7 @@ class Router:
             return False
         elif (waiting := self._waiting.get(reply.id)) and waiting.attempt == reply.attempt:
             assert isinstance(waiting.server, ReaderPlace), "only readers say this"
-            waiting.server.running.add(reply.id)
+            waiting.server.running[reply.id] = self._loop.time()
             waiting.ask.deadline += waiting.ask.patience
         return True
 

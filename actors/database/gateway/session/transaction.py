@@ -13,7 +13,7 @@ memory nowhere but in the server's cursor.
 from __future__ import annotations
 
 from collections.abc import Callable
-from math import ceil
+from math import ceil, inf
 
 from msgspec import Struct
 
@@ -214,7 +214,7 @@ class Transaction:
                 reply.rows,
                 reply.database,
             )
-            delivery.readers.note_answer(request.statement, was_long=True)
+            delivery.readers.note_answer(request.statement, inf)
             answer = yield from delivery.offer(self._client, request)
             reply = answer.reply if answer else (yield from self._ask_for_part(server, request))
         self.server = answer.server if answer else server

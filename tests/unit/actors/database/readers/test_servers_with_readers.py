@@ -620,19 +620,19 @@ def test_small_reads_fill_one_reader_before_the_next_and_avoid_a_long_one() -> N
         return [read.result().server for read in reads]
 
     filled_at = choosing.FILLED_IF_BUSY
-    for _ in range(15):  # until each reader knows that the statement is small
-        places("RETURN 1", 3 * filled_at)
-    assert len(set(places("RETURN 1", 3 * filled_at))) == 1
+    assert len({place for _ in range(5) for place in places("RETURN 1", 3 * filled_at)}) == 1
     for reader in cluster.readers(server):
         reader.load = 1.0
     cluster.pass_time(2)
-    for _ in range(15):
+    for _ in range(15):  # until each reader knows that the statement is small
         places("RETURN 1", 3 * filled_at)
     first, *others, last = places("RETURN 1", filled_at + 1)
     assert set(others) == {first} != {last}
     for reader in cluster.readers(server):
         reader.threads.stalled = True
     held(cluster, server, "UNWIND range(1, 9) AS i RETURN i")
+    assert places("RETURN 1", 1) == [first]
+    cluster.pass_time(2 * choosing.LONG_SECONDS)
     assert places("RETURN 1", 1) == [last]
 
 
@@ -654,8 +654,11 @@ def test_the_number_of_readers_follows_the_load(monkeypatch: pytest.MonkeyPatch)
         reader.threads.stalled = True
     for _ in range(3):
         cluster.begin(server, autocommit=True).send(COUNT)
-        cluster.settle()
-    assert [len(reader.threads.tasks) for reader in cluster.readers(server)] == [1, 1]
+        cluster.pass_time(2 * choosing.LONG_SECONDS)
+    assert [len(reader.running) for reader in cluster.routers[1].delivery.readers.values()] == [
+        1,
+        1,
+    ]
     running[-1]()
     for reader in cluster.readers(server):
         reader.threads.stalled = False
