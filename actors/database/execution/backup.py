@@ -40,7 +40,7 @@ from rayft.actors.database.databases.directory import (
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import open_graph
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.failures import failure, no_room
+from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.storage.backup_file import (
@@ -189,21 +189,18 @@ class Backups:
         context: RequestContext,
     ) -> Reply:
         executor = self._executor
-        try:
-            if not is_chosen:
-                executor.guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
-                for record in directory:  # nothing may be hidden from the user in any of them
-                    executor.guard.check_access(context.request, record)
-            rows = _rows(file(date_time_of(executor.runtime.now()).iso_format()))
-            with self._lock:
-                if len(self._open) >= limits.BACKUPS_MAX:
-                    raise no_room(
-                        f"This server is already making {limits.BACKUPS_MAX} backups. Wait for one "
-                        "to end, or ask another server."
-                    )
-                self._open.add(rows)
-            assert context.transaction is not None, "the dispatcher has opened it"
-            context.transaction.on(Event.RUN)
-            return executor.answer(context, Result(("part",), rows, "r"), place.index)
-        except Exception as error:
-            return failure(context.request, error)
+        if not is_chosen:
+            executor.guard.require_everywhere(context.request, PrivilegeAction.BACKUP)
+            for record in directory:  # nothing may be hidden from the user in any of them
+                executor.guard.check_access(context.request, record)
+        rows = _rows(file(date_time_of(executor.runtime.now()).iso_format()))
+        with self._lock:
+            if len(self._open) >= limits.BACKUPS_MAX:
+                raise no_room(
+                    f"This server is already making {limits.BACKUPS_MAX} backups. Wait for one "
+                    "to end, or ask another server."
+                )
+            self._open.add(rows)
+        assert context.transaction is not None, "the dispatcher has opened it"
+        context.transaction.on(Event.RUN)
+        return executor.answer(context, Result(("part",), rows, "r"), place.index)

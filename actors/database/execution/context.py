@@ -14,6 +14,7 @@ from msgspec import Struct, field
 from rayft.actors.database.databases.positions import Position
 from rayft.actors.database.execution.binding import Bound
 from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
 from rayft.actors.database.execution.query_threads import checkpoint
@@ -24,6 +25,7 @@ from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.actors.database.statements.transaction_rows import transaction_name
 from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
+from rayft.graph.cypher.runtime.budget import TERMINATED
 from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import Root
@@ -187,6 +189,12 @@ class RequestContext(Struct, eq=False):
     def reply(self, status: Status = Status.DONE, index: int = 0, body: bytes = b"") -> Reply:
         """Make a reply to this request."""
         return Reply(self.request.id, status, index, body=body)
+
+    def failure(self, error: BaseException) -> Reply:
+        """Make a failure's reply. If the statement was aborted, the reply gives the reason."""
+        reason = self.transaction and self.transaction.aborted
+        stopped = isinstance(error, GraphError) and error.code == TERMINATED
+        return failure(self.request, reason() if reason and stopped else error)
 
 
 def is_own_key(idempotency_key: bytes) -> bool:

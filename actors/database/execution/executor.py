@@ -66,7 +66,7 @@ from rayft.actors.database.rpc.requests import (
     SetLanguage,
 )
 from rayft.bolt.records import decode_parameters
-from rayft.graph.cypher.runtime.budget import TERMINATED, Caller, QueryLimits
+from rayft.graph.cypher.runtime.budget import Caller, QueryLimits
 from rayft.graph.engine import Engine, Prepared, Result, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions
@@ -170,12 +170,8 @@ class Executor:
         if not database.record.online and type(request) in (Begin, FindDatabase):
             raise database.unavailable()
         database.used_at = context.received
-        moved, context.database, context.bound_in = (
-            context.database is not database,
-            database,
-            version,
-        )
-        if moved and (transaction := context.transaction) is not None:
+        before, context.database, context.bound_in = context.database, database, version
+        if (transaction := context.transaction) is not None and before is not database:
             transaction.database, transaction.bound = database, None
             transaction.rights.clear()
             if context.prepared is not None:
@@ -270,7 +266,7 @@ class Executor:
                     return self._run_recorded(context, transaction, short)
                 return self._run_read(context, transaction, prepared, short)
         except Exception as error:
-            return _failed(context, error)
+            return context.failure(error)
         finally:
             context.run_seconds += self.runtime.clock() - started
 
@@ -484,19 +480,16 @@ class Executor:
         lane(partial(self._pull, cursor), context)
 
     def _pull(self, cursor: Cursor, context: RequestContext) -> Reply:
-        request, transaction = context.request, cursor.transaction
-        started = self.runtime.clock()
+        request, transaction, clock = context.request, cursor.transaction, self.runtime.clock
+        started = clock()
         try:
             with transaction.mutex:
                 transaction.check_not_aborted()
                 cursor.finished = type(request) is Discard
                 rows = request.rows if type(request) is Pull else 0
-                clock = self.runtime.clock
                 reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, clock)
-        except Exception as error:
-            return _failed(context, error)
         finally:
-            context.run_seconds += self.runtime.clock() - started
+            context.run_seconds += clock() - started
         if cursor.finished:
             self.transactions.remove_cursor(cursor)
         return reply
@@ -569,10 +562,3 @@ def _closed(transaction: OpenTransaction) -> NoReturn:
 
 def _part(request: object) -> tuple[int, int]:
     return (request.part, request.parts) if isinstance(request, ReadPart) else (0, 1)
-
-
-def _failed(context: RequestContext, error: Exception) -> Reply:
-    """Make a failure's reply. If the statement was aborted, the reply gives the reason."""
-    reason = context.transaction and context.transaction.aborted
-    stopped = isinstance(error, GraphError) and error.code == TERMINATED
-    return failure(context.request, reason() if reason and stopped else error)

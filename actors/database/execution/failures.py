@@ -13,6 +13,7 @@ from rayft.actors.database.storage.damage import UnderRepair
 from rayft.bolt import status as codes
 from rayft.bolt.errors import BoltError
 from rayft.graph.errors import CypherError, GraphError, LimitError
+from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = [
     "failure",
@@ -23,6 +24,7 @@ __all__ = [
     "terminated",
     "timed_out",
     "transaction_gone",
+    "write_in_read_mode",
 ]
 
 
@@ -83,6 +85,14 @@ def past_is_read_only(name: str) -> GraphError:
         f"This is a past state of '{name[:100]}', which cannot be changed. Write to the database "
         "itself, or to a branch: CREATE BRANCH ... AS OF begins one in the past. Nothing was done.",
         code=READ_ONLY,
+    )
+
+
+def write_in_read_mode() -> GraphError:
+    return GraphError(
+        "Writing in read access mode is not allowed. Use a session or transaction with write "
+        "access.",
+        code=ACCESS_MODE,
     )
 
 

@@ -10,20 +10,16 @@ from __future__ import annotations
 from functools import partial
 
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
+from rayft.actors.database.execution.failures import write_in_read_mode
 from rayft.actors.database.execution.rights import Guard
 from rayft.actors.database.past.states import Window, listed_states
 from rayft.actors.database.rpc.requests import Begin
 from rayft.graph.cypher.runtime.budget import Caller
 from rayft.graph.cypher.syntax.gds_names import CHANGES_CATALOG
 from rayft.graph.engine import Prepared
-from rayft.graph.errors import CypherError, GraphError
-from rayft.graph.transaction import ACCESS_MODE
+from rayft.graph.errors import CypherError
 
 __all__ = ["caller_of", "changes_only_catalog", "check_catalog_access"]
-
-_READ_MODE = (
-    "Writing in read access mode is not allowed. Use a session or transaction with write access."
-)
 
 
 def caller_of(transaction: OpenTransaction, guard: Guard, window: Window | None) -> Caller:
@@ -66,6 +62,7 @@ def changes_only_catalog(context: RequestContext) -> bool:
 def check_catalog_access(prepared: Prepared, begin: Begin) -> None:
     """Raise ``GraphError`` if a write must go to the leader, or writes more than it may."""
     if begin.read_only and prepared.only_catalog:
-        raise CypherError(_READ_MODE, detail=CHANGES_CATALOG, code=ACCESS_MODE)
+        error = write_in_read_mode()
+        raise CypherError(error.message, detail=CHANGES_CATALOG, code=error.code)
     if begin.catalog_only and not prepared.only_catalog:
-        raise GraphError(_READ_MODE, code=ACCESS_MODE)
+        raise write_in_read_mode()

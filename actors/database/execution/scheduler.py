@@ -26,7 +26,7 @@ from rayft.graph.errors import GraphError, LimitError
 __all__ = ["Overran", "Replies", "Scheduler", "Trial"]
 
 Replies = list[tuple[RequestContext, Reply]]
-# Returns the reply, or None if it has passed the request on. It does not raise.
+# Returns the reply, or None if it has passed the request on. What it raises is the reply, too.
 Step = Callable[[RequestContext], Reply | None]
 
 
@@ -62,11 +62,18 @@ class Scheduler:
         return 0.0
 
     def _short(self, step: Step, context: RequestContext) -> None:
-        if (reply := step(context)) is not None:
+        try:
+            reply = step(context)
+        except Exception as error:
+            reply = context.failure(error)
+        if reply is not None:
             self._replies.append((context, reply))
 
     def _long(self, step: Step, context: RequestContext) -> None:
-        reply = step(context)
+        try:
+            reply = step(context)
+        except Exception as error:
+            reply = context.failure(error)
         context.run_seconds = max(context.run_seconds - seconds_waited(), 0.0)
         if reply is not None:
             self._reply_all([(context, reply)])

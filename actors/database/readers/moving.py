@@ -13,7 +13,6 @@ from msgspec import Struct, msgpack, structs
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.failures import failure
 from rayft.actors.database.execution.isolation.recording import (
     SHORT_STATEMENTS_MAX,
     Answered,
@@ -82,34 +81,30 @@ def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: 
 
 def _adopt(
     executor: Executor, moved: _Moved, kept: View | None, newest: View, context: RequestContext
-) -> Reply | None:
+) -> None:
     """Without a ``kept`` view, the earlier statements must give the same rows on the newest."""
     transaction, record, binder = context.transaction, context.database.record, executor.binder
     assert transaction is not None, "the dispatcher has opened it"
     view = newest if kept is None else structs.replace(kept, index=moved.index)
     assert view.ids is not None, "a leader's view"
-    try:
-        if record.number != moved.database or (kept is None and moved.obstacle):
-            raise ConflictError(_STATE_GONE)
-        engine = binder.engine(record)
-        prepared = [engine.prepare(statement.request.query) for statement in moved.statements]
-        for one in prepared:
-            bound = binder.bind(context.request, record, one)
-            transaction.rights |= bound.rights
-            transaction.bound = transaction.bound or bound
-        with transaction.mutex:
-            query_limits, runtime = executor.limits_of(transaction), executor.runtime
-            recording = Recording(
-                engine, view.root, view.ids, query_limits, runtime, False, moved.began_ns
-            )
-            transaction.view, transaction.recording = view, recording
-            recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
-            if kept is None:
-                recording.verify()
-            transaction.work = recording.work
-            transaction.statements = max(len(prepared), 1)
-            transaction.began_at -= moved.seconds
-    except Exception as error:
-        return failure(context.request, error)
+    if record.number != moved.database or (kept is None and moved.obstacle):
+        raise ConflictError(_STATE_GONE)
+    engine = binder.engine(record)
+    prepared = [engine.prepare(statement.request.query) for statement in moved.statements]
+    for one in prepared:
+        bound = binder.bind(context.request, record, one)
+        transaction.rights |= bound.rights
+        transaction.bound = transaction.bound or bound
+    with transaction.mutex:
+        query_limits, runtime = executor.limits_of(transaction), executor.runtime
+        recording = Recording(
+            engine, view.root, view.ids, query_limits, runtime, False, moved.began_ns
+        )
+        transaction.view, transaction.recording = view, recording
+        recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
+        if kept is None:
+            recording.verify()
+        transaction.work = recording.work
+        transaction.statements = max(len(prepared), 1)
+        transaction.began_at -= moved.seconds
     executor.run(context)
-    return None

@@ -37,7 +37,7 @@ from rayft.actors.database.execution import running_transactions
 from rayft.actors.database.execution.backup import Backups
 from rayft.actors.database.execution.context import UNBOUND, OpenTransaction, RequestContext
 from rayft.actors.database.execution.database import Database, View
-from rayft.actors.database.execution.failures import failure
+from rayft.actors.database.execution.failures import failure, write_in_read_mode
 from rayft.actors.database.past.space import limit_of, used_bytes
 from rayft.actors.database.past.states import State
 from rayft.actors.database.readers.fleet import Fleet
@@ -63,14 +63,10 @@ from rayft.graph.cypher.syntax.privileges import PrivilegeAction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.index.entries import Index
 from rayft.graph.storage.store import Root
-from rayft.graph.transaction import ACCESS_MODE
 
 __all__ = ["Dispatcher"]
 
 _PACKER = Packer()
-_READ_ACCESS = (
-    "Writing in read access mode is not allowed. Use a session or transaction with write access."
-)
 _STATE_GONE = (
     "The state of the graph that this read belongs to is no longer kept. It is kept for as long as "
     "a query may run (--query_execution_timeout_sec), while the program that began the read runs. "
@@ -196,7 +192,7 @@ class Dispatcher:
         if not (request.autocommit and self._prepare_writes(context)):
             return self._begin_in_past if context.position else self._executor.begin
         if request.read_only:
-            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
+            raise write_in_read_mode()
         if context.prepared is None or not context.prepared.in_transactions:
             return None
         if request.idempotency_key:
@@ -277,7 +273,7 @@ class Dispatcher:
         transaction = self._transactions.open(context)
         self._executor.guard.check_access(request, context.database.record)
         if self._prepare_writes(context):
-            raise GraphError(_READ_ACCESS, code=ACCESS_MODE)
+            raise write_in_read_mode()
         if not 0 <= request.part < request.parts:
             text = f"there is no part {request.part} of {request.parts}"
             raise GraphError(text, code=codes.REQUEST_INVALID)
@@ -424,7 +420,7 @@ class Dispatcher:
             records = (directory := databases.directory).branches
             if request.parent:
                 if (parent := directory.named(request.parent)) is None:
-                    return failure(request, not_found(request.parent))
+                    raise not_found(request.parent)
                 records = directory.branches_of(parent)
             seen = [record for record in records if self._executor.guard.may_see(request, record)]
             branches = [databases.get(record.number) for record in seen]
@@ -473,15 +469,8 @@ class Dispatcher:
         context.request.database = context.database.name
         if self._fleet is None or not self._fleet.links:
             return self._inform(context.request)
-
-        def inform(context: RequestContext) -> Reply:
-            try:
-                return self._inform(context.request)
-            except Exception as error:
-                return failure(context.request, error)
-
-        short = self._executor.scheduler.short
-        self._fleet.ask_all(requests.QueryStatistics(), lambda _: short(inform, context))
+        short = partial(self._executor.scheduler.short, lambda _: self._inform(context.request))
+        self._fleet.ask_all(requests.QueryStatistics(), lambda _: short(context))
         return None
 
     def _show_users(self, context: RequestContext) -> None:

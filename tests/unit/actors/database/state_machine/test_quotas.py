@@ -10,11 +10,13 @@ from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.database.databases import changes as c
 from rayft.actors.database.databases import quota
 from rayft.actors.database.rpc import requests
+from rayft.actors.database.server import dispatch
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import unpack
 from rayft.graph.branches.own_size import measured_bytes
 from rayft.graph.cypher.codegen import ALWAYS
+from rayft.graph.errors import CorruptionError
 from tests.unit.actors.database.state_machine.test_branches import Branches
 from tests.unit.actors.database.state_machine.test_many_databases import code, values
 
@@ -150,3 +152,13 @@ def test_branches_from_the_past_share_an_index_and_show_its_memory() -> None:
     shown, _ = unpack(bench.answer(bench.request(requests.ShowBranches)).body, 0, RESULTS)
     assert shown["bytes"] == [index.memory_bytes // 3] * 3
     assert values(bench.query(f"one@{moment}", search)) == ["x oldy7"]
+
+
+def test_an_error_while_branches_are_measured_fails_only_that_request(monkeypatch) -> None:
+    def damaged(*_):
+        raise CorruptionError("A block cannot be read.")
+
+    bench = Branches()
+    bench.branch("a")
+    monkeypatch.setattr(dispatch, "_own_bytes", damaged)
+    assert bench.answer(bench.request(requests.ShowBranches)).body == b"A block cannot be read."
