@@ -12,6 +12,7 @@ from __future__ import annotations
 import random
 import threading
 import uuid
+from collections import deque
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -178,6 +179,7 @@ class Assembly(Keeper):
             (mailbox.log, self.log_thread.sync),
             (mailbox.statements, self.executor.scheduler.flush),
         )
+        self._next_steps: deque[tuple[Lane, Finish]] = deque()
 
     @property
     def now_ms(self) -> int:
@@ -541,10 +543,13 @@ class Assembly(Keeper):
     def turn(self, run_step: RunStep) -> bool:
         """Give each lane that has work one step, and the Raft core its events before each.
 
-        Returns False as soon as ``run_step`` does.
+        Returns False as soon as ``run_step`` does. The next turn then begins with what is left.
         """
-        mailbox, now = self.mailbox, self._around.clock()
-        for lane, finish in self._steps:
+        mailbox, now, steps = self.mailbox, self._around.clock(), self._next_steps
+        if len(steps) < len(self._steps):
+            steps += self._steps
+        while steps:
+            lane, finish = steps.popleft()
             if mailbox.events:
                 self._advance()
             if lane.due <= now and lane.take() and not run_step(lane, finish):

@@ -354,3 +354,18 @@ def test_the_inbox_is_bounded_for_peers_and_for_nobody_else(
     assert len(inbox.take_events()) == 2  # beyond the bound by less than one message
     inbox.deliver(b"x")
     assert len(inbox.take_events()) == 1
+
+
+def test_a_lane_whose_steps_all_lose_the_loop_starves_no_lane_behind_it() -> None:
+    server, served = LittleCluster(1).leader(), []
+    mailbox = server.assembly.mailbox
+
+    def run_step(lane, finish) -> bool:
+        lane.run(finish)
+        return lane is not mailbox.machine  # it ends just after a spare thread was called
+
+    mailbox.statements.submit(lambda: served.append("read"))
+    for _ in range(2):
+        mailbox.machine.submit(lambda: served.append("write"))
+        assert not server.assembly.turn(run_step)
+    assert served == ["write", "read", "write"]
