@@ -336,7 +336,8 @@ class Fleet:
         elif isinstance(message, messages.Parts):
             self._relay.send(message.note, link.number)
         elif isinstance(message, messages.Logged):
-            self._executor.runtime.log_query(message.fields)
+            # This is the server loop, which must not wait for a disk.
+            self._machine.host.submit(partial(self._executor.runtime.log_query, message.fields))
         else:
             self._executor.runtime.run_reads(partial(self._look_at_block, message.name))
 
@@ -348,9 +349,15 @@ class Fleet:
         """Answer a reader's question by a linearizable read of the server's own."""
         now, system = self._clock(), self._machine.replica.databases.system
         request = FindDatabase(read_only=True, staleness_ms_max=0)
-        context = RequestContext(OWN_GATEWAY, request, system, now, now + limits.LEADER_SECONDS_MAX)
-        context.on_view = lambda _, view: link.send(messages.IndexTold(view.index))
-        context.on_reply = lambda *_: link.send(messages.IndexTold(None))
+        context = RequestContext(
+            OWN_GATEWAY,
+            request,
+            system,
+            now,
+            now + limits.LEADER_SECONDS_MAX,
+            on_view=lambda _, view: link.send(messages.IndexTold(view.index)),
+            on_reply=lambda *_: link.send(messages.IndexTold(None)),
+        )
         self._machine.reading.submit([context])
 
     def _on_report(self, link: Link, report: messages.Report) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import weakref
+from dataclasses import replace
 from random import Random
 from typing import Any
 
@@ -412,6 +413,18 @@ def test_a_read_in_a_reader_is_shown_terminated_counted_and_logged() -> None:
     in_reader(cluster, server, NUMBERS)
     assert value_of(cluster.ask(requests.QueryStatistics, reset=True)) == []
     assert value_of(cluster.ask(requests.QueryStatistics)) == []
+
+
+def test_the_loop_leaves_a_readers_line_for_the_query_log_to_a_lane() -> None:
+    """A stalled disk would hold up the heartbeats, since only steps can lose the loop."""
+    cluster, server = filled()
+    lines, executor = [], server.assembly.executor
+    executor.runtime = replace(executor.runtime, log_query=lines.append)
+    (reader,) = cluster.readers(server)
+    reader.reader.executor.runtime.log_query({"query": COUNT})
+    assert reader.outbound.run() and not lines
+    cluster.settle()
+    assert lines == [{"query": COUNT}]
 
 
 def test_a_terminated_transaction_neither_moves_nor_commits() -> None:
