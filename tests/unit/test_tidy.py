@@ -405,9 +405,6 @@ def test_folders_are_small_and_say_what_they_hold() -> None:
 # Callbacks that are assigned to another object in ``actors/database`` and ``actors/launch``.
 ASSIGNED_CALLBACKS = {
     "on_view": "how one request goes on, which is known only when it is dispatched",
-    "on_reply": "likewise",
-    "error": "why one loan of memory was stopped",
-    "close": "a client gets its transport only when asyncio has made the connection",
     "has_room": "a setting of the process, which has no constructor",
     "may_fill_index": "likewise",
 }
@@ -416,11 +413,13 @@ ASSIGNED_CALLBACKS = {
 def assigned_callbacks(sources: Iterable[Source]) -> dict[str, str]:
     """The attributes of other objects that are given a function, each with one such place.
 
-    An attribute takes a function if a class declares it so, or if it is given a lambda or partial.
+    An attribute takes a function if its class says so, or if it is given a lambda or partial.
     """
     declared, assigned = set(), []
     for source in sources:
         for node in _mutable_statements(source.tree):
+            if isinstance(node, ast.FunctionDef) and node.name == "__init__":
+                declared |= _kept_callbacks(node)
             if isinstance(node, ast.AnnAssign) and "Callable[" in ast.unparse(node.annotation):
                 declared.add(ast.unparse(node.target).removeprefix("self."))
             elif isinstance(node, ast.Assign):
@@ -429,7 +428,22 @@ def assigned_callbacks(sources: Iterable[Source]) -> dict[str, str]:
         target.attr: f"{path}:{target.lineno}"
         for path, target, value in assigned
         if isinstance(target, ast.Attribute) and ast.unparse(target.value) != "self"
+        if ast.unparse(value) != "None"
         if target.attr in declared or re.match(r"lambda\b|partial\(", ast.unparse(value))
+    }
+
+
+def _kept_callbacks(constructor: ast.FunctionDef) -> set[str]:
+    """The attributes in which a constructor keeps arguments that are functions."""
+    arguments = [*constructor.args.args, *constructor.args.kwonlyargs]
+    typed = [(one.arg, ast.unparse(one.annotation)) for one in arguments if one.annotation]
+    functions = {name for name, kind in typed if kind.startswith("Callable[")}
+    assignments = [node for node in constructor.body if isinstance(node, ast.Assign)]
+    return {
+        target.attr
+        for node in assignments
+        for target, value in _assignments(node)
+        if isinstance(target, ast.Attribute) and ast.unparse(value) in functions
     }
 
 
@@ -459,6 +473,8 @@ def test_no_object_is_finished_by_assigning_it_a_callback() -> None:
     assert ASSIGNED_CALLBACKS.keys() - found.keys() == set()
     breach = "class A:\n  f: Callable[[], int]\na.f = g\na.n, a.h = 1, lambda: 1\nself.f = g"
     assert list(assigned_callbacks([Source("actors/x.py", breach)])) == ["f", "h"]
+    breach = "def __init__(self, f: Callable[[], int]):\n  self.f, self.n = f, 1\na.f = a.n = g"
+    assert list(assigned_callbacks([Source("actors/x.py", breach)])) == ["f"]
 
 
 def test_files_of_tests_have_names_of_their_own() -> None:

@@ -113,10 +113,10 @@ def _used_ids(root: Root) -> int:
 class _Unreadable(Struct):
     """Stands for the stored graph of a suspended database, which lacks writes."""
 
-    error: Callable[[], DamageError]
+    new_error: Callable[[], DamageError]
 
     def open(self, lend: Lender | None = None) -> Root:
-        raise self.error()
+        raise self.new_error()
 
 
 class Database:

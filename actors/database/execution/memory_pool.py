@@ -117,10 +117,10 @@ class Loan:
     __slots__ = (
         "__weakref__",
         "_pool",
-        "error",
         "reserved",
         "resident_before",
         "size_bytes",
+        "stopped_bytes",
         "transaction",
     )
 
@@ -130,7 +130,7 @@ class Loan:
         self.size_bytes = 0
         self.reserved = 0, 0  # for one step: its bytes, and the server's memory when it began
         self.resident_before = 0  # the server's memory when it was first found to be short
-        self.error: Callable[[], GraphError] | None = None  # once it is stopped to make room
+        self.stopped_bytes: int | None = None  # what its transaction held when it was stopped
 
     @property
     def total_bytes(self) -> int:
@@ -262,8 +262,8 @@ class MemoryPool:
 
     def make_room(self, asking: Loan, more_bytes: int) -> None:
         """Free memory for a loan, stopping a larger one if need be, or raise ``GraphError``."""
-        if asking.error is not None:
-            raise asking.error()
+        if asking.stopped_bytes is not None:
+            raise self._error(asking.stopped_bytes)
         now = self._clock()
         if not more_bytes and now - self._measured_at < _MEASURE_SECONDS:
             return
@@ -336,11 +336,10 @@ class MemoryPool:
 
     def _stop(self, transaction: OpenTransaction, size_bytes: int) -> None:
         self._note_stop(size_bytes)
-        error = partial(self._error, size_bytes)
         for loan in self._all_loans():
             if loan.transaction is transaction:
-                loan.error = error
-        self._transactions.evict(transaction, error)
+                loan.stopped_bytes = size_bytes
+        self._transactions.evict(transaction, partial(self._error, size_bytes))
 
     def _note_stop(self, size_bytes: int) -> None:
         self.stopped += 1

@@ -187,7 +187,7 @@ class InProcessGateway:
         transport, session = await self._loop.connect_accepted_socket(
             lambda: self._frontend.greet_handle(visitor, True), accepted
         )
-        visitor.abort = transport.abort
+        visitor.transport = transport
         if accepted in self._guest_sockets and isinstance(session, BoltProtocol):
             self._guests.add(session)
 

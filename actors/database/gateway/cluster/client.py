@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from asyncio import WriteTransport
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Any
 
@@ -60,7 +61,7 @@ class Client:
     agent: str = ""  # what its driver calls itself
     connected: float = 0.0  # seconds since 1970
     reader: int = 0  # the id of the reader that was last asked for it (``readers.py``)
-    close: Callable[[], None] | None = None  # ends the connection at once
+    transport: WriteTransport | None = None
 
     def act_as(self, impersonated: str | None, now: float) -> None:
         """Begin a transaction or ROUTE, as another user if one is named. Servers check that right.
@@ -111,5 +112,5 @@ def close_clients(clients: dict[int, Client], numbers: Iterable[int]) -> None:
     """Close the client connections with these numbers. Call this in the event loop."""
     for number in numbers:
         client = clients.get(number)
-        if client is not None and client.close is not None:
-            client.close()
+        if client is not None and client.transport is not None:
+            client.transport.abort()

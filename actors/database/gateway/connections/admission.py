@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import ipaddress
 import sys
+from asyncio import WriteTransport
 from collections import Counter
 from collections.abc import Callable
 
@@ -37,7 +38,7 @@ __all__ = [
 class Visitor:
     """The admission record of one client connection, until its socket is closed."""
 
-    __slots__ = ("_admission", "abort", "address", "authenticated", "left", "since")
+    __slots__ = ("_abort", "_admission", "address", "authenticated", "left", "since", "transport")
 
     def __init__(
         self,
@@ -50,9 +51,14 @@ class Visitor:
         self._admission = admission
         self.address = address  # without the port, as it is counted
         self.since = since
-        self.abort = abort  # ends the connection at once
+        self._abort = abort  # ends the connection while it has no transport
+        self.transport: WriteTransport | None = None
         self.left = left  # is called once, when its slot is released
         self.authenticated = False
+
+    def abort(self) -> None:
+        """End the connection at once."""
+        (self._abort if self.transport is None else self.transport.abort)()
 
     def refusal(self) -> str:
         """The reason why this connection may not log in; empty if it may."""

@@ -89,7 +89,7 @@ class BoltProtocol(asyncio.Protocol):
         client.address = _address(transport.get_extra_info("peername"))
         client.gateway_address = _address(transport.get_extra_info("sockname"))
         client.connector = transport.get_extra_info("connector", client.connector)
-        client.connected, client.close = time.time(), transport.abort
+        client.connected, client.transport = time.time(), transport
         self._router.clients[client.number] = client
         if self._services.audit is not None:
             self._trail = AuditTrail(self._services.audit, client.address)

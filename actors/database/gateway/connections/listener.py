@@ -242,8 +242,7 @@ class _FirstByte(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         # uvloop's transports do not derive from asyncio.Transport.
-        self._transport = cast(asyncio.Transport, transport)
-        self._visitor.abort = self._transport.abort
+        self._transport = self._visitor.transport = cast(asyncio.Transport, transport)
 
     def data_received(self, data: bytes) -> None:
         protocol = self._greet(self._visitor, data, self._encrypted)

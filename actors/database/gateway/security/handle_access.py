@@ -167,7 +167,7 @@ class HandleListener:
             visitor.leave()
             accepted.close()
             return
-        visitor.abort = transport.abort
+        visitor.transport = transport
 
 
 def _remove_dead(directory: Path, port: int) -> None:
