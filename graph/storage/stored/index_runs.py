@@ -6,7 +6,7 @@ lookup reads one segment of each run. Runs never change: a checkpoint writes the
 in the directory which entries are removed and which are recent.
 
 Where keys ascend, as serial numbers and times do, a longer run shares the full segments of the one
-before it. So a load neither reads them back nor writes them again.
+before it. Only the later run is copied and written again.
 """
 
 from __future__ import annotations
@@ -153,6 +153,8 @@ class StoredRun(IndexRun):
         full, step = self.size >> self.bits, 1 << self.bits
         if not full or other.first <= self.last or other.width != self.width:
             return None
+        if isinstance(other, StoredRun) and not SPARE_MEMORY.has_room(2 * other.memory_bytes):
+            return None  # it would be read back and copied
         rest, new = self.between(full * step, self.size, None), other.between(0, other.size, None)
         entries: ByteArray = np.concatenate((rest[0], new[0]))
         owners: IntArray = np.concatenate((rest[1], new[1]))

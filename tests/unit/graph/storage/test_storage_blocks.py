@@ -675,3 +675,22 @@ def test_ascending_keys_leave_full_segments_in_their_blocks(lag: int) -> None:
     for state in (before, root, store.reopened(root)):
         ids = list(state.ranges["serial"].walk(b"", END))
         assert ids == (list(range(25_000)) if state is before else wanted)
+
+
+@pytest.mark.parametrize("has_room", [True, False])
+def test_a_stored_run_is_read_back_to_extend_another_only_if_there_is_room(
+    has_room: bool, monkeypatch
+) -> None:
+    monkeypatch.setattr(SPARE_MEMORY, "has_room", lambda size_bytes: has_room)
+    root, store, write_set = Root.empty(), BlockStore(), WriteSet()
+    write_set.create_constraint(ConstraintSpec("N", ("a",), name="serial"))
+    root.apply(write_set)
+    for ids in np.split(np.arange(86_000), [75_000, 84_000]):
+        store.write(root)
+        adopt(root, store)
+        write_set = WriteSet()
+        write_set.create_nodes(ids, ("N",), {"a": Vector.from_values(ids.tolist())})
+        root.apply(write_set)
+    entries = root.ranges["serial"]
+    assert [run.size for run, _ in entries.parts] == ([86_000] if has_room else [75_000, 11_000])
+    assert list(entries.walk(b"", END)) == list(range(86_000))
