@@ -55,11 +55,14 @@ class BufferedGroups(MutableMapping[int, Group]):
     def is_full(self) -> bool:
         return len(self._batches) >= _BATCHES_MAX or self.size_bytes >= _BYTES_MAX
 
-    @property
-    def is_read(self) -> bool:
-        """Whether all groups of the last batch have been asked for, as a checkpoint does."""
-        last = self._batches[-1]
-        return last.pieces.keys() <= last.groups.keys() | self._included.keys()
+    def complete(self) -> dict[int, Group] | None:
+        """All groups, if each has taken in its pieces already. Reads no block."""
+        groups = {}
+        for number in self.base:
+            groups[number], pieces, _ = self._latest(number)
+            if pieces:
+                return None
+        return groups
 
     def made(self) -> list[Group]:
         """The groups that exist as objects, with or without the entries of the batches."""
@@ -69,14 +72,18 @@ class BufferedGroups(MutableMapping[int, Group]):
     def copy(self) -> dict[int, Group]:
         return {number: self[number] for number in self.base}
 
-    def __getitem__(self, number: int) -> Group:
-        group, pieces, maker = self.base[number], [], None
+    def _latest(self, number: int) -> tuple[Group, list[bytes], _Batch | None]:
+        """The newest version of a group, the pieces that it lacks, and the batch that keeps it."""
+        pieces: list[bytes] = []
         for batch in reversed(self._batches[self._included.get(number, 0) :]):
             if (known := batch.groups.get(number)) is not None:
-                group, maker = known, batch
-                break
+                return known, pieces, batch
             if (piece := batch.pieces.get(number)) is not None:
                 pieces.append(piece)
+        return self.base[number], pieces, None
+
+    def __getitem__(self, number: int) -> Group:
+        group, pieces, maker = self._latest(number)
         if not pieces:
             return group
         group = group.copy(None)

@@ -47,7 +47,7 @@ from rayft.graph.storage.base.copies import COPIES
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, CHUNK_IDS
 from rayft.graph.storage.cells.relationships import RelationshipTable
 from rayft.graph.storage.stored.groups import malformed_patch, nodes_of
-from rayft.graph.storage.stored.parts import StoredPart, Unopened, read_parts, write_parts
+from rayft.graph.storage.stored.parts import StoredPart, read_parts, write_parts
 
 __all__ = ["adopt_sides", "list_sides", "open_sides", "write_sides"]
 
@@ -167,7 +167,7 @@ def open_sides(topology: Topology, type_count: int, side_count: int, top: Direct
 def adopt_sides(topology: Topology, source: Source) -> None:
     """Exchange the groups that have been written in version 2 for ones that read their blocks."""
     for side in topology.sides():
-        if isinstance(side.groups, Unopened):
+        if not isinstance(side.groups, dict):  # unopened, or buffered until a later checkpoint
             continue
         for number, group in list(side.groups.items()):
             stored: _Stored | None = group.legacy

@@ -206,8 +206,8 @@ def adopt_groups(adjacency: Adjacency, source: Source) -> None:
     if isinstance(groups := adjacency.groups, Unopened):
         groups.locate(source)
         return
-    if isinstance(groups, BufferedGroups) and groups.is_read:
-        groups = adjacency.groups = groups.copy()
+    if isinstance(groups, BufferedGroups) and (complete := groups.complete()) is not None:
+        groups = adjacency.groups = complete
     for group in groups.made() if isinstance(groups, BufferedGroups) else list(groups.values()):
         runs = _stored_runs(group.runs, source)
         if runs != group.runs:

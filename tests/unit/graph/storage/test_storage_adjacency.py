@@ -237,3 +237,32 @@ def test_a_load_changes_each_group_once_for_many_batches(monkeypatch) -> None:
     for side in root.topology.sides():
         assert type(side.groups) is dict
         assert not any(run.heap_bytes for group in side.groups.values() for run in group.runs)
+
+
+@pytest.mark.parametrize("version", [LEGACY_VERSION, VERSION])
+def test_adoption_leaves_a_buffer_alone_whose_batches_are_newer(version: int, monkeypatch) -> None:
+    """It must read no block, and change nothing that a transaction's thread may be copying."""
+    root, store, write_set = Root.empty(), BlockStore(version), WriteSet()
+    nodes = np.arange(0, 200 * 4_096, 512)
+    write_set.create_nodes(nodes, (), {})
+    root.apply(write_set)
+
+    def create(ends: np.ndarray) -> None:
+        write_set, ids = WriteSet(), np.arange(len(ends)) + root.next_relationship_id
+        write_set.create_relationships(ids, "R", ends, ends, {})
+        root.apply(write_set)
+
+    create(nodes)
+    store.write(root)
+    create(nodes[:800])
+    create(nodes[400:1_200])
+    root.degree(nodes[400:1_200], "both", None)  # all groups of the last batch, and no others
+    with monkeypatch.context() as patched:
+        patched.delattr(groups.Group, "append")
+        patched.delattr(buffer.BufferedGroups, "__setitem__")
+        adopt(root, store)
+    assert root.degree(nodes[::400], "out", None).tolist() == [2, 3, 2, 1]
+    store.write(root)
+    adopt(root, store)
+    assert all(type(side.groups) is dict for side in root.topology.sides())
+    assert root.degree(nodes[::400], "in", None).tolist() == [2, 3, 2, 1]
