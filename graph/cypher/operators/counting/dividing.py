@@ -63,9 +63,10 @@ def counted_in_pieces(
     size_max = total // _SHRINKING
     while len(nodes):
         piece = nodes[: next(pieces(sizes, size_max)).stop]
+        first = Weights(piece, None if given is None else given.at(piece))
         try:
             with room.scope(of_all=True):
-                more = _fitting(count(Weights(piece, given and given.at(piece))), room)
+                more = _fitting(count(first), room)
         except NoRoomError:
             size_max //= _SHRINKING
             if len(piece) == 1 or size_max * _PIECES_MAX < total:
