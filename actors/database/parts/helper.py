@@ -66,7 +66,6 @@ class Helper:
         send: Callable[[PartNote], None],
     ) -> None:
         self.states, self.in_lane = states, in_lane
-        self.parts_count = 0  # that it has run
         self._runtime, self._threads, self._memory, self._send = runtime, threads, memory, send
         self._lock = threading.Lock()
         self._reads: dict[int, _Read] = {}
@@ -141,7 +140,6 @@ class Helper:
         try:
             if not read.is_dropped:
                 outcome = run_task(part.task, root, limits, runtime.thread_time)
-                self.parts_count += 1
         except (GraphError, OverflowError, UnicodeError):
             pass  # the coordinator runs the part, and reports what it meets
         except Exception as error:

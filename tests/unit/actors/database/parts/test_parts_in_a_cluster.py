@@ -42,6 +42,11 @@ class _OneAtATime:
         self.tasks.append(partial(task, *arguments))
 
 
+def _counted_run(self, read, root, part, run=helper.Helper._run):
+    self.parts_count += not read.is_dropped
+    run(self, read, root, part)
+
+
 class PartsCluster(ReaderCluster):
     """``meanwhile`` is called with the number of each step of time for which a statement waits."""
 
@@ -49,6 +54,8 @@ class PartsCluster(ReaderCluster):
         self.pools, self.steps, self.meanwhile = [], 0, lambda step: None
         for module in (coordinator, exchange):
             monkeypatch.setattr(module, "SimpleQueue", partial(_Inbox, self))
+        monkeypatch.setattr(helper.Helper, "parts_count", 0, raising=False)
+        monkeypatch.setattr(helper.Helper, "_run", _counted_run)
         super().__init__(size, readers, **settings)
         self.write(f"UNWIND range(0, {NODES - 1}) AS i CREATE (:A {{i: i, version: 0}})")
         self.pass_time(0.6)
