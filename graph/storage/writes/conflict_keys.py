@@ -48,6 +48,7 @@ __all__ = [
     "SET_KEYS_MAX",
     "ConflictKeys",
     "conflict_keys",
+    "hashed",
     "merged_at",
     "nodes_among",
     "opposite",
@@ -108,8 +109,13 @@ def unique_keys(before: IndexReads, write_set: WriteSet) -> ConflictKeys:
     """Compute the unique keys of a write set. They are valid within this process."""
     if not before.schema.constraints or write_set.rows > UNIQUE_ROWS_MAX:
         return set()
+    return hashed(claimed_keys(before, write_set.steps))
+
+
+def hashed(claims: Iterable[tuple[str, Iterable[bytes]]]) -> ConflictKeys:
+    """The unique keys that stand for index keys, which come with their constraints' names."""
     keys: set[int] = set()
-    for name, claimed in claimed_keys(before, write_set.steps):
+    for name, claimed in claims:
         keys.update([_UNIQUE | (hash(name) ^ hash(key)) & _ID_MASK for key in claimed])
     return keys if len(keys) <= SET_KEYS_MAX else np.sort(np.fromiter(keys, np.int64, len(keys)))
 

@@ -14,7 +14,7 @@ same transactions in the same order, decides alike.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from itertools import filterfalse
 from typing import Any
 
@@ -32,19 +32,19 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Claims", "check_constraints", "check_required", "check_values", "claimed_keys"]
 
-# For each index of a constraint, the keys that a write set gives to entities.
-Claims = Collection[set[bytes]]
+# By the name of a constraint, the keys that a write set gives to entities.
+Claims = dict[str, set[bytes]]
 
 
 def check_constraints(root: IndexReads, steps: Sequence[Step], partial: bool) -> Claims:
     """Raise ``ConstraintError`` if the steps break a constraint. See ``Root.apply``."""
-    claims: dict[str, set[bytes]] = {}
+    claims: Claims = {}
     for rows in outcome(root, steps):
         if rows.rule.indexed:
             _check_unique(root, steps, rows, claims.setdefault(rows.rule.name, set()))
         if rows.rule.kind != UNIQUE and not partial:
             _check_required(rows)
-    return claims.values()
+    return claims
 
 
 # uniqueness

@@ -11,7 +11,7 @@ lists, and those of many as vectors, in slices between which other threads run.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import compress, repeat
 from typing import Any
 
@@ -25,6 +25,7 @@ from rayft.graph.storage.entity_changes import (
     LabelRemoved,
     NewNode,
     NewRelationship,
+    NodeDeleted,
     NodeValue,
     RelationshipDeleted,
     RelationshipValue,
@@ -35,6 +36,7 @@ from rayft.graph.storage.write_set import (
     AddLabel,
     CreateNodes,
     CreateRelationships,
+    DeleteNodes,
     DeleteRelationships,
     RemoveLabel,
     SetNodeProperty,
@@ -47,6 +49,7 @@ __all__ = ["Rows", "outcome"]
 # Up to so many entities are sooner read one by one than as arrays.
 _FEW_ROWS = 32
 _LABELLINGS = frozenset([LabelAdded, AddLabel, LabelRemoved, RemoveLabel])
+_COLUMNS = {SetNodeProperty: NODE, SetRelationshipProperty: RELATIONSHIP}
 _OF_RELATIONSHIPS = (
     CreateRelationships,
     NewRelationship,
@@ -70,27 +73,31 @@ class Rows(Struct):
     replaced: Container[int] = ()
 
 
-def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:
-    """Yield the final states of at least those entities that may newly break a constraint."""
+def outcome(root: IndexReads, steps: Sequence[Any]) -> Iterable[Rows]:
+    """The final states of at least those entities that may newly break a constraint."""
     labels, keys, types, relationship_keys = root.schema.guarded
     creations: list[Any] = []
-    only_creates = True
+    others: list[Any] = []  # that concern a constraint
     for step in steps:
         kind = type(step)
         if kind is NodeValue or kind is SetNodeProperty:
-            only_creates = only_creates and step.key not in keys
+            found = others if step.key in keys else None
         elif kind is NewNode or kind is CreateNodes:
-            creations.append(step)
+            found = creations
         elif kind is NewRelationship or isinstance(step, CreateRelationships):
-            if step.type in types:
-                creations.append(step)
+            found = creations if step.type in types else None
         elif kind is RelationshipValue or kind is SetRelationshipProperty:
-            only_creates = only_creates and step.key not in relationship_keys
+            found = others if step.key in relationship_keys else None
         elif kind in _LABELLINGS:
-            only_creates = only_creates and step.label not in labels
-        elif types or (kind is not RelationshipDeleted and kind is not DeleteRelationships):
-            only_creates = False
-    return _created(root, creations) if only_creates else _changed(root, steps)
+            found = others if step.label in labels else None
+        else:
+            found = others if types or kind is NodeDeleted or kind is DeleteNodes else None
+        if found is not None:
+            found.append(step)
+    if not others:
+        return _created(root, creations) if creations else ()
+    is_column = not creations and len(others) == 1 and type(others[0]) in _COLUMNS
+    return _column_set(root, others[0]) if is_column else _changed(root, creations + others)
 
 
 def _created(root: IndexReads, creations: list[Any]) -> Iterator[Rows]:
@@ -115,6 +122,25 @@ def _names_of_new(step: Any) -> Iterator[tuple[str, str]]:
     if isinstance(step, _OF_RELATIONSHIPS):
         return iter([(RELATIONSHIP, step.type)])  # type: ignore[union-attr]
     return zip(repeat(NODE), step.labels)
+
+
+def _column_set(root: IndexReads, step: Any) -> Iterator[Rows]:
+    """The states of entities of which one step sets a key. Its values stay a vector."""
+    entity, touched = _COLUMNS[type(step)], dict[int, bool]()
+    _say(touched, step.ids, True)
+    if len(touched) < len(step.ids):  # only the last value of an entity counts
+        yield from _changed(root, [step])
+        return
+    rules = root.schema.rules_on(zip(repeat(entity), root.names_of(entity, step.ids)))
+    for rule in [rule for rule in rules if step.key in rule.top_keys]:
+        for start in range(0, len(step.ids), SLICE_KEYS):
+            ids = step.ids[start : start + SLICE_KEYS]
+            if len(rows := np.flatnonzero(root.members(rule, ids))):
+                new, stored = step.values.take(rows + start), root.values_of(rule, ids[rows])
+                pairs = zip(rule.top_keys, stored, strict=True)
+                yield Rows(
+                    rule, ids[rows], [new if k == step.key else v for k, v in pairs], touched
+                )
 
 
 def _changed(root: IndexReads, steps: Sequence[Any]) -> Iterator[Rows]:

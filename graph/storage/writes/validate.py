@@ -1,11 +1,10 @@
 """Validates a write set against a root, without changing anything.
 
 The write set is judged by its outcome: after all of it, no relationship dangles, no constraint is
-broken (``constraints.py``). So a transaction may
-delete a node before its relationships. Each operation must besides find what it refers to: an
-entity that is alive in the root or created earlier in the write set. A transaction that ran on an
-older root may fail here, because the entity is gone (``ConflictError``: retry) or a key is taken
-(``ConstraintError``).
+broken (``constraints.py``). So a transaction may delete a node before its relationships. Each
+operation must besides find what it refers to: an entity that is alive in the root or created
+earlier in the write set. A transaction that ran on an older root may fail here, because the entity
+is gone (``ConflictError``: retry) or a key is taken (``ConstraintError``).
 
 Every server checks the references when it applies a write set. Only the leader checks the outcome.
 """
@@ -62,7 +61,7 @@ def check_outcome(root: IndexReads, write_set: WriteSet, partial: bool) -> Claim
     deletes = not (partial or _NODE_DELETIONS.isdisjoint(map(type, steps)))
     if deletes and (connected := _connected(root, write_set)):
         raise _still_connected(min(connected))
-    return check_constraints(root, steps, partial) if root.schema.constraints else ()
+    return check_constraints(root, steps, partial) if root.schema.constraints else {}
 
 
 def check_references(root: IndexReads, steps: Sequence[Any]) -> None:

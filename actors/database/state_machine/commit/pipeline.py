@@ -9,8 +9,8 @@ a ``Write``. The pipeline keeps these invariants:
 3. The keys of an entered write are in the conflict log before anybody else can lock them, and every
    long write has either noted it or begins again.
 
-The small write sets of transactions wait as the bytes of the log, and are applied together by the
-code that followers use. Any other write comes with a fork that has it, or gets one here.
+The small write sets of transactions wait, and are applied together as one write set, as followers
+apply them. Any other write comes with a fork that has it, or gets one here.
 """
 
 from __future__ import annotations
@@ -35,8 +35,9 @@ from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.triggers import Alter, Define
 from rayft.graph.storage.ttl import writes_schedule
-from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.write_set import Step, WriteSet
 from rayft.graph.storage.write_set_codec import encode
+from rayft.graph.storage.writes.conflict_keys import hashed
 from rayft.graph.storage.writes.constraints import Claims
 from rayft.graph.storage.writes.packed_changes import is_packed, pack
 from rayft.graph.storage.writes.validate import check_outcome
@@ -77,7 +78,8 @@ class Pipeline:
         # schema, trigger or setting, so this root answers for the newest graph on all that.
         self.base = database.head
         self._unapplied: list[RequestContext] = []  # the authors of the last ``entered``
-        self._claimed: set[bytes] = set()  # the unique keys that the unapplied writes take
+        self._steps: list[Step] = []  # of the unapplied writes
+        self._claimed: set[bytes] = set()  # the unique keys that they take
         self.entry = entry
         self._format = format
         self._capture = capture
@@ -87,11 +89,12 @@ class Pipeline:
     def newest(self) -> Root:
         """The graph with all entered writes. It must not be changed, and lasts until the next."""
         if self._unapplied:
-            authors, self._unapplied, self._claimed = self._unapplied, [], set()
+            authors, whole = self._unapplied, WriteSet(self._steps, [], is_checked=True)
+            self._unapplied, self._steps, self._claimed = [], [], set()
             if self.base is self.database.head:
                 self.base = self.base.fork()
             try:
-                apply_logged(self.base, self.entered[-len(authors) :])
+                self.base.apply(whole)
             except Exception:
                 self._drop_unappliable(authors)
         return self.base
@@ -148,7 +151,8 @@ class Pipeline:
         if root is None:
             assert write.author is not None, "only transactions wait"
             self._unapplied.append(write.author)
-            self._claimed.update(*claims)
+            self._steps += write.parts[0].write_set.steps
+            self._claimed.update(*claims.values())
         else:
             assert not self._unapplied, "a fork is made of the newest graph"
             self.base = root
@@ -183,7 +187,7 @@ class Pipeline:
         author = write.author if self.base.changes.mode != OFF else None
         # The capture of each part needs the state before it.
         given = None if author and len(write.parts) > 1 else write.applied
-        may_wait = not needs_root and write.author is not None and write.author.transaction
+        may_wait = not needs_root and write.is_transaction
         fork, size = None, 0
         for part in write.parts:
             write_set = part.write_set
@@ -225,16 +229,19 @@ class Pipeline:
         A write without a conflict touches no entity of the unapplied ones. So only a unique key can
         make it invalid after them, if it is valid without them.
         """
-        write_set = write.parts[0].write_set
+        (part,) = write.parts
         if self._unapplied and write.snapshot is not None:
             try:
-                claims = check_outcome(self.base, write_set, False)
+                claims = check_outcome(self.base, part.write_set, False)
             except GraphError:  # they may have freed a key
                 pass
             else:
-                if all(map(self._claimed.isdisjoint, claims)):
+                if all(map(self._claimed.isdisjoint, claims.values())):
                     return claims
-        return check_outcome(self.newest(), write_set, False)
+        claims = check_outcome(self.newest(), part.write_set, False)
+        if part.unique is None:
+            part.unique = hashed(claims.items())
+        return claims
 
     def _check_quota(self, write: Write, root: Root, *, measures: bool) -> None:
         write_sets = [part.write_set for part in write.parts]
@@ -246,15 +253,16 @@ class Pipeline:
 
     def _publish_keys(self, write: Write) -> None:
         database, locks = self.database, self.database.locks
+        unique = [part.unique_keys(self.base) for part in write.parts]
         with locks.mutex:
             if write.waits_for_locks and locks.are_used:
-                keys = KeySet(*[k for part in write.parts for k in (part.entities, part.unique)])
+                keys = KeySet(*[part.entities for part in write.parts], *unique)
                 if locks.block_autocommit(keys):
                     raise Locked(keys)
             for part in write.parts:
                 database.conflicts.record(database.version + 1, part.entities)
-                if len(part.unique):
-                    database.unique_keys.record(database.version + 1, part.unique)
+            for claimed in filter(len, unique):
+                database.unique_keys.record(database.version + 1, claimed)
 
 
 def check_size(size: int) -> None:

@@ -27,6 +27,7 @@ from rayft.graph.rights import Right
 from rayft.graph.shared_runs import Outcome, run_alone, run_shared
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
+from rayft.graph.storage.writes.conflict_keys import conflict_keys
 
 __all__ = ["Runner", "applied"]
 
@@ -89,13 +90,14 @@ class Runner:
         """Add to the write of a transaction what the triggers of ``start`` do."""
         for part in write.parts:
             assert write.author is not None, "it is a transaction"
-            own, root = part.write_set, applied(write, start)
+            own, root, unique = part.write_set, applied(write, start), part.unique_keys(start)
             part.write_set = whole = self.firer.fire(write.author, start, root, own, supervision)
             write.own_keys = part.entities
             if steps := whole.steps[len(own.steps) :]:
                 added = Part.of(WriteSet(steps, whole.merged[len(own.merged) :]), start)
                 part.entities = KeySet(part.entities, added.entities).joined()
-                part.unique = KeySet(part.unique, added.unique).joined()
+                unique = KeySet(unique, added.unique_keys(start)).joined()
+            part.unique = unique
 
 
 def applied(write: Write, start: Root) -> Root:
@@ -109,5 +111,7 @@ def applied(write: Write, start: Root) -> Root:
 
 
 def _write_of(context: RequestContext, start: Root, outcome: Outcome) -> Write:
-    parts = () if outcome.write_set.empty else (Part.of(outcome.write_set, start),)
-    return Write(context, parts, outcome.root, outcome.results)
+    write_set, root = outcome.write_set, outcome.root
+    # An overlay's write set has yet to be validated, which yields its unique keys.
+    part = Part(write_set, conflict_keys(write_set)) if root is None else Part.of(write_set, start)
+    return Write(context, () if write_set.empty else (part,), root, outcome.results)

@@ -17,16 +17,19 @@ __all__ = ["Part", "Write"]
 
 
 class Part(Struct):
-    """A write set with its conflict keys, its unique keys, and its bytes if they are known."""
+    """A write set with its conflict keys, and with its unique keys and bytes if they are known."""
 
     write_set: WriteSet
     entities: ConflictKeys
-    unique: ConflictKeys
+    unique: ConflictKeys | None = None
     encoded: bytes = b""
 
     @staticmethod
     def of(write_set: WriteSet, before: Root, encoded: bytes = b"") -> Part:
         return Part(write_set, conflict_keys(write_set), unique_keys(before, write_set), encoded)
+
+    def unique_keys(self, before: Root) -> ConflictKeys:
+        return unique_keys(before, self.write_set) if self.unique is None else self.unique
 
 
 class Write(Struct):
@@ -48,3 +51,9 @@ class Write(Struct):
     waits_for_long_writes: bool = False
     # Otherwise, the transactions that hold locks on its keys find a conflict at their COMMIT.
     waits_for_locks: bool = False
+
+    @property
+    def is_transaction(self) -> bool:
+        """Whether this is the one write set of a client's transaction, whose rights are checked."""
+        is_plain = len(self.parts) == 1 and self.restrictions is None
+        return is_plain and self.author is not None and self.author.transaction is not None

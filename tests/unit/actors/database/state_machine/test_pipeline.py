@@ -156,6 +156,9 @@ def test_small_transactions_of_one_entry_are_applied_as_one(monkeypatch) -> None
         ("CREATE (:N {id: 2})", "MATCH (n:M) SET n:N", "Outdated"),
         ("CREATE (:N {id: 2})", "CREATE (:N {id: 3})", ""),
         ("MATCH (n:M) DELETE n", "MATCH (n:M) CREATE (n)-[:R]->(n)", "Outdated"),
+        ("MATCH (n:M) CREATE (n)-[:R]->(n)", "MATCH (n:M) DELETE n", "Outdated"),
+        ("MATCH (n:M) DELETE n", "MATCH (n:M) DELETE n", "Outdated"),
+        ("MATCH (n:M) SET n:N", "MATCH (n:M) SET n.id = 1", "Outdated"),
     ],
 )
 def test_a_write_is_judged_after_those_that_are_not_applied_yet(

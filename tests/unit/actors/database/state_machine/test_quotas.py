@@ -121,6 +121,14 @@ def test_small_writes_do_not_visit_all_columns(bench: Branches, monkeypatch) -> 
     bench.do("one", *(f"CREATE (:P {{v: {v}}})" for v in range(20)))
 
 
+def test_a_limit_that_comes_back_counts_what_was_written_without_it(bench: Branches) -> None:
+    bench.do("one", "CREATE (:P {text: ''})", "CREATE (:P {text: ''})")
+    bench.change(c.AlterDatabase("one", memory_bytes_max=0))
+    bench.do("one", texts(600, "unlimited"))
+    bench.change(c.AlterDatabase("one", memory_bytes_max=LIMIT))
+    assert code(bench.query("one", "CREATE (:P {text: ''})")) == "LimitReached"
+
+
 @pytest.mark.parametrize("text", ["CREATE (:P {v: $v})", "MATCH (n:P) SET n.v = n.v + $v"])
 def test_writes_on_overlays_end_at_the_limit(bench: Branches, text: str) -> None:
     bench.change(c.AlterDatabase("one", memory_bytes_max=100_000))
