@@ -1,12 +1,14 @@
-"""Runs autocommit writes on a root that stays as it is. Those with one plan may share a run.
+"""Runs autocommit writes on a root that stays as it is. Several may yield one write set.
 
-The changes of a shared run are columns, which are cheaper to encode and to apply on followers, too.
+Those with one plan may share a run, whose changes are columns and so cheaper on followers, too.
 Its requests become the rows of one input table; the hidden column ``@request`` says which request a
 row belongs to, and parameters are columns (``Context.parameter_columns``). Rows are handed back by
 that column. ``cypher/rules/shareable_plans.py`` decides which plans allow it. The result is that of
 running the requests one after the other, which a differential test checks.
 
-When anything in a shared run fails, its members must run one by one, so that only the guilty fail.
+Small writes with any plans may be *chained* on one overlay, to be validated and applied once.
+
+When anything in such runs fails, their members must run one by one, so that only the guilty fail.
 """
 
 from __future__ import annotations
@@ -36,7 +38,7 @@ if TYPE_CHECKING:
 
     from rayft.graph.engine import Engine
 
-__all__ = ["SHARED_REQUESTS_MIN", "Outcome", "Request", "run_alone", "run_shared"]
+__all__ = ["SHARED_REQUESTS_MIN", "Outcome", "Request", "run_alone", "run_chained", "run_shared"]
 
 Request = tuple[Prepared, Mapping[str, Any]]
 _DEFAULT_LIMITS = QueryLimits()
@@ -98,6 +100,34 @@ def _held(result: Result) -> Result:
     )
     held.notifications = result.notifications
     return held
+
+
+def run_chained(
+    engine: Engine,
+    root: Root,
+    allocator: IdAllocator | None,
+    requests: Sequence[Request],
+    *,
+    now: Moment,
+    random: Random,
+    limits: QueryLimits = _DEFAULT_LIMITS,
+) -> Outcome | None:
+    """Run writes in turn on one overlay, up to the first that its generated function declines.
+
+    The outcome has results for those that have run, and None says that none has. Limits and errors
+    are as for ``run_shared``.
+    """
+    if root.schema.has_required:  # a later request could complete what an earlier one has left out
+        return None
+    transaction = Transaction(
+        engine, root, allocator, now=now, random=random, limits=limits, shared=True
+    )
+    results = []
+    for prepared, parameters in requests:
+        if prepared.kind != "write" or not (result := transaction.run_small(prepared, parameters)):
+            break
+        results.append(result)
+    return Outcome(results, transaction.write_set, transaction.root) if results else None
 
 
 def run_shared(

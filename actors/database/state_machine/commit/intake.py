@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from itertools import groupby
+from itertools import groupby, takewhile
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
@@ -48,6 +48,8 @@ __all__ = ["Intake"]
 SCHEMA_ATTEMPTS_MAX = 3
 # A transaction whose COMMIT conflicts moves to a newer state so often, and takes its locks again.
 COMMIT_REFRESHES_MAX = 3
+# So many statements run on one overlay. If one of them is refused, all run again.
+CHAINED_MAX = 32
 
 
 class Intake:
@@ -127,33 +129,50 @@ class Intake:
 
     def _run_statements(self) -> None:
         """Run the statements that have gathered. Many in a row with one plan may share a run."""
-        contexts, self._statements = self._statements, []
+        contexts, self._statements, others = self._statements, [], list[RequestContext]()
         is_few = len(contexts) < SHARED_REQUESTS_MIN
         for _, alike in groupby(contexts, type if is_few else self._share_key):
-            group = list(alike)
-            if len(group) < SHARED_REQUESTS_MIN or not self._share_run(group):
-                for context in group:
-                    self._run_statement(context, None)
+            if len(group := list(alike)) >= SHARED_REQUESTS_MIN:
+                self._chain(others)
+                others, group = [], group[self._share_run(group, chains=False) :]
+            others += group
+        self._chain(others)
 
     def _share_key(self, context: RequestContext) -> object:
-        prepared, transaction = context.prepared, context.transaction
-        assert prepared is not None and transaction is not None, "the dispatcher has prepared it"
-        may_share = prepared.batchable and not self.executor.restrictions(transaction)
-        return prepared.plan_key if may_share else context
+        prepared = context.prepared
+        assert prepared is not None, "the dispatcher has prepared it"
+        return prepared.plan_key if prepared.batchable and self._may_share(context) else context
 
-    def _share_run(self, contexts: list[RequestContext]) -> bool:
-        """Returns False, with nothing done, if the statements must run one by one."""
+    def _may_share(self, context: RequestContext) -> bool:
+        return context.transaction is not None and not self.executor.restrictions(
+            context.transaction
+        )
+
+    def _chain(self, contexts: list[RequestContext]) -> None:
+        """Run statements in chains, and one by one where no chain comes about."""
+        while some := contexts[:CHAINED_MAX]:
+            free = [*takewhile(self._may_share, some)] if len(some) > 1 else []
+            count = self._share_run(free, chains=True) if len(free) > 1 else 0
+            if count < 2:
+                for context in some[count:]:
+                    self._run_statement(context, None)
+                count = len(some)
+            contexts = contexts[count:]
+
+    def _share_run(self, contexts: list[RequestContext], *, chains: bool) -> int:
+        """Enter the first statements as one write, and return how many they are."""
         base, clock = self.pipeline.base, self.executor.runtime.clock
         if base.changes.mode != OFF or base.triggers.active:
-            return False
+            return 0
         started = clock()
         try:
-            write = self.long_writes.runner.share(contexts, self.pipeline.newest())
-            if write is not None:
-                self._enter_statements(contexts, write, clock() - started)
+            write = self.long_writes.runner.share(contexts, self.pipeline.newest(), chains)
+            if write is None:
+                return 0
+            self._enter_statements(contexts[: len(write.results)], write, clock() - started)
         except Exception:  # the statement that has caused it meets it again
-            return False
-        return write is not None
+            return 0
+        return len(write.results)
 
     def _run_statement(self, context: RequestContext, finished: LongWrite | None) -> None:
         clock = self.executor.runtime.clock

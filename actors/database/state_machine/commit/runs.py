@@ -11,6 +11,7 @@ thread. They differ only in their ``Supervision``.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 from msgspec.structs import replace
@@ -24,7 +25,7 @@ from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
 from rayft.actors.database.state_machine.commit.write import Part, Write
 from rayft.graph.rights import Right
-from rayft.graph.shared_runs import Outcome, run_alone, run_shared
+from rayft.graph.shared_runs import Outcome, run_alone, run_chained, run_shared
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
@@ -61,8 +62,8 @@ class Runner:
             self.fire(write, start, supervision)
         return write
 
-    def share(self, contexts: Sequence[RequestContext], start: Root) -> Write | None:
-        """Run statements with one plan in one run, if it allows that. No trigger may be active."""
+    def share(self, contexts: Sequence[RequestContext], start: Root, chains: bool) -> Write | None:
+        """Chain statements, or else run them as one, if they allow it. No trigger may be active."""
         executor, database = self._executor, contexts[0].database
         transactions: list[Any] = [context.transaction for context in contexts]
         statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
@@ -74,10 +75,12 @@ class Runner:
                 assert own.authorize is not None, "the executor has set it"
                 own.authorize(right, name)
 
+        engine = executor.binder.engine(database.record)
+        run = partial(run_chained, engine) if chains else run_shared
         first = min(transactions, key=lambda transaction: transaction.deadline)
         with Trial(executor.runtime, transactions, limits.SHARED_TRIAL_SECONDS) as trial:
             shared = executor.limits_of(first, trial.stops, trial.before_rows)
-            outcome = run_shared(
+            outcome = run(
                 start,
                 database.ids,
                 statements,

@@ -201,6 +201,36 @@ def test_statements_with_one_plan_share_a_run_unless_restricted(
     assert len(log_commands.decode(pending.payload).write_sets) == write_sets
 
 
+@pytest.mark.parametrize(
+    ("requirement", "middle", "error", "write_sets"),
+    [
+        ("n.id IS UNIQUE", "MATCH (n:N {id: 1}) SET n.v = 7", "", 1),
+        ("n.id IS UNIQUE", "MATCH (n:N {id: 1}) SET n.v = 7 RETURN 1 / (n.v - 7)", "Arithmetic", 3),
+        ("n.id IS UNIQUE", "MATCH (n:N {id: 1}) SET n.v = 7 CREATE (:N {id: 1})", "Constraint", 3),
+        ("n.v IS NOT NULL", "MATCH (n:N {id: 1}) REMOVE n.v", "Constraint", 4),
+    ],
+)
+def test_chained_statements_behave_as_if_each_ran_alone(
+    requirement: str, middle: str, error: str, write_sets: int
+) -> None:
+    bench = Branches()
+    bench.leader.engine.code_generation = ALWAYS
+    bench.do("one", f"CREATE CONSTRAINT FOR (n:N) REQUIRE {requirement}")
+    add = "MERGE (n:N {id: 1}) SET n.v = coalesce(n.v, 0) + 1 RETURN n.v"
+    texts = add, add, middle, add, add
+    writes = [bench.request(Autocommit, text, database="one") for text in texts]
+    bench.submit(*writes)
+    bench.leader.machine.turn()
+    (pending,) = bench.leader.machine.replica.pending
+    assert len(log_commands.decode(pending.payload).write_sets) == write_sets
+    bench.settle()
+    replies = [*map(bench.leader.take().get, [write.id for write in writes])]
+    found = code(replies.pop(2))
+    assert found.startswith(error) and bool(found) == bool(error)
+    assert [*map(values, replies)] == ([[1], [2], [3], [4]] if error else [[1], [2], [8], [9]])
+    assert_head_is_the_log(bench)
+
+
 @pytest.mark.parametrize("copies", [1, 3, 9])
 def test_statements_that_fail_half_way_leave_nothing(copies: int) -> None:
     bench = Branches()
