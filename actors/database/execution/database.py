@@ -667,6 +667,7 @@ class Databases:
             database.record = structs.replace(
                 record, uuid=now.uuid, capture=now.capture, ttl_runs=now.ttl_runs
             )
+            database._quota = None  # it has not heard of the writes while there was no limit
             stored.append(database.record)
         directory = self.directory.changed(structs.replace(change, stored=tuple(stored)))
         self._set_directory(directory, change.dropped)
