@@ -35,7 +35,7 @@ class StallDetector:
         if now_ms > self._stalled_after_ms:
             # One interval counts, so that a server which stalls again and again still times out.
             events.insert(0, Stalled(max(now_ms - self._turn_ms - self._interval_ms, 0)))
-            events.append(Tick(now_ms))  # the timer's thread may be the last one to wake
+            events.append(Tick(now_ms))  # one that travels as a Ray call may come later
         self._turn_ms = now_ms
 
     def end_turn(self, deadline_ms: int) -> int:
