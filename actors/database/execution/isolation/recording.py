@@ -213,9 +213,7 @@ class Written(Struct):
         self._touched_steps = start
         if not touched.meets(_ids_of(rekeying.steps)):
             return unique
-        # As columns, since a single change of a value that the graph has already claims nothing.
-        columns = WriteSet([*rekeying.operations])
-        return KeySet(unique, unique_keys(stored_root(self.work.root), columns)).joined()
+        return KeySet(unique, unique_keys(stored_root(self.work.root), rekeying)).joined()
 
     def _with_merges(self, entities: ConflictKeys, merged: list[Step], start: int) -> ConflictKeys:
         """Add the keys of MERGEs to nodes that the MERGE of an earlier statement has created."""
