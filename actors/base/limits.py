@@ -83,7 +83,7 @@ OVERLAPPING_BATCH_MIN = 128
 GROUP_COMMIT_SIBLINGS_MIN = 8
 GROUP_COMMIT_SIBLING_AGE_SECONDS_MAX = 0.1
 GROUP_COMMIT_SECONDS_MAX = 0.015
-GROUP_COMMIT_WRITES = 16
+GROUP_COMMIT_WRITES = 32
 # While batches of writes follow one another within this time, followers learn that one is committed
 # from the next one. After the last one they are told so much later.
 COMMIT_DELAY_MS = 10
