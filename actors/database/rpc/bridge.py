@@ -56,6 +56,7 @@ METHODS = frozenset(
         "close_connections",
         "connections",
         "metadata",
+        "request_times",
         "stop_retries",
         "deliver",
     }

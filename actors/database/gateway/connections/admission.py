@@ -19,11 +19,14 @@ from __future__ import annotations
 
 import ipaddress
 import sys
-from asyncio import WriteTransport
 from collections import Counter
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from rayft.actors.base import limits
+
+if TYPE_CHECKING:  # the command's flags import this module, and asyncio takes long to load
+    from asyncio import WriteTransport
 
 __all__ = [
     "Admission",

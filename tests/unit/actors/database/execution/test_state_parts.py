@@ -35,6 +35,7 @@ OTHERS = {
     "of a write that is under way": """
         dangling pending staged restore_parts check _fragments _gathered _led""",
     "of open transactions, or kept for a second for them": "replaced_views",
+    "a function that hears of each entry, and keeps states only for running reads": "_listener",
     "it changes the graph": "steps merged",
     "it changes the captured changes": "capture log_settings",
     "of the whole cluster, with limits of its own and no property values": """
