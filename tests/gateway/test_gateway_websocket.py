@@ -97,7 +97,10 @@ def test_encrypted(tmp_path: Path, pair: Pair) -> None:
     files = {"certificate_file": str(pair.certificate), "key_file": str(pair.key)}
     with GatewayProcess(tmp_path, **files, plain=False) as gateway:
         context = ssl.create_default_context(cafile=str(pair.authority))
-        with connect(f"wss://127.0.0.1:{gateway.port}", ssl=context) as client:
+        # This client reads and writes in two threads, and can hang at the tickets of TLS 1.3.
+        older = ssl.create_default_context(cafile=str(pair.authority))
+        older.maximum_version = ssl.TLSVersion.TLSv1_2
+        with connect(f"wss://127.0.0.1:{gateway.port}", ssl=older) as client:
             log_in(client)
             asks(client)
         url = f"https://127.0.0.1:{gateway.port}/"
