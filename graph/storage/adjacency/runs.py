@@ -16,6 +16,7 @@ import numpy.typing as npt
 
 from rayft.graph.limits import CATALOG_NAMES_MAX
 from rayft.graph.storage.base.blocks import Block, Extent, Source
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.cells.chunked import CHUNK_IDS
 from rayft.graph.values.vector import BoolArray, IntArray
 
@@ -119,7 +120,7 @@ def merged(parts: Sequence[Entries]) -> Entries:
         return ordered(concatenated(parts))
     # Sorting takes four times the memory of the result, and a group of hubs has millions.
     step = max(_SORTED_AT_ONCE // len(parts), 1)
-    keys = np.unique(np.concatenate([part[0][step::step] for part in parts]))[:: len(parts)]
+    keys = distinct(np.concatenate([part[0][step::step] for part in parts]))[:: len(parts)]
     cuts = [[0, *part[0].searchsorted(keys).tolist(), len(part[0])] for part in parts]
     whole = [np.empty(size, np.result_type(*columns)) for columns in zip(*parts, strict=True)]
     done = 0
