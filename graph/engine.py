@@ -53,6 +53,7 @@ if TYPE_CHECKING:
     from random import Random
 
 __all__ = [
+    "KEPT_CHARS_MAX",
     "BatchedStatement",
     "Engine",
     "Prepared",
@@ -65,7 +66,7 @@ __all__ = [
 _TEXTS_MAX = 1_000
 _SHAPES_MAX = 1_000
 # Longer texts are not kept: 1,000 of the longest that the parser takes would fill a gibibyte.
-_KEPT_CHARS_MAX = 16_384
+KEPT_CHARS_MAX = 16_384
 
 
 class Engine:
@@ -118,7 +119,7 @@ class Engine:
         except KeyError:  # also if another thread has removed it just now
             pass
         prepared = self._prepare(text)
-        if len(text) <= _KEPT_CHARS_MAX:
+        if len(text) <= KEPT_CHARS_MAX:
             with self._lock:
                 self._texts[text] = prepared
                 if len(self._texts) > _TEXTS_MAX:
@@ -158,7 +159,7 @@ class Engine:
                     raise
                 # The error must show the client's own text; or it depends on the literals.
                 return self._make(text, {})
-            if len(key) <= _KEPT_CHARS_MAX:
+            if len(key) <= KEPT_CHARS_MAX:
                 with self._lock:
                     self._shapes[key] = known
                     if len(self._shapes) > _SHAPES_MAX:

@@ -23,7 +23,7 @@ from rayft.actors.database.rpc.requests import Request
 from rayft.graph.cypher.masking import ALL_LITERALS, masked_text
 from rayft.graph.cypher.prepared import Shape
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.engine import Engine, Prepared, QueryLimits
+from rayft.graph.engine import KEPT_CHARS_MAX, Engine, Prepared, QueryLimits
 from rayft.graph.errors import GraphError
 
 __all__ = ["Binder", "Bound"]
@@ -31,8 +31,6 @@ __all__ = ["Binder", "Bound"]
 # The cache is emptied at so many bindings, or at so many shapes, whose plans it keeps in memory.
 BINDINGS_MAX = 20_000
 SHAPES_MAX = 1_000
-# The engine keeps no plans of longer texts, so they are not kept here either.
-_KEPT_CHARS_MAX = 16_384
 _QUERY_CHARS_MAX = 4_000
 
 
@@ -95,7 +93,7 @@ class Binder:
         bound = Bound(version, record, frozenset(rights), writes, query_limits, query)
         if len(self._bindings) >= BINDINGS_MAX or len(self._queries) > SHAPES_MAX:
             self._bindings, self._queries = {}, {}
-        if len(text) <= _KEPT_CHARS_MAX:
+        if len(text) <= KEPT_CHARS_MAX:  # the engine keeps no longer ones
             self._bindings[key], self._queries[shape] = bound, query
         return bound
 

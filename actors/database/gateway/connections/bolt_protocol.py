@@ -66,7 +66,12 @@ class BoltProtocol(asyncio.Protocol):
         visitor: Visitor | None = None,
     ) -> None:
         self.visitor = visitor
-        self.session = Session(Client(number), services.router.delivery, services.measure)
+        self.session = Session(
+            Client(number),
+            services.router.delivery,
+            services.measure,
+            audited=services.audit is not None,
+        )
         self._services = services
         self._router = services.router
         self._closed = closed
@@ -93,7 +98,6 @@ class BoltProtocol(asyncio.Protocol):
         self._router.clients[client.number] = client
         if self._services.audit is not None:
             self._trail = AuditTrail(self._services.audit, client.address)
-            self.session.audited = True
 
     def data_received(self, data: bytes) -> None:
         if data:

@@ -93,9 +93,11 @@ AGENT_CHARS_MAX = 256
 class Session:
     """One client's Bolt session, without I/O. ``delivery`` takes its requests to the servers."""
 
-    def __init__(self, client: Client, delivery: Delivery, measure: Measure) -> None:
+    def __init__(
+        self, client: Client, delivery: Delivery, measure: Measure, *, audited: bool
+    ) -> None:
         self.client = client
-        self.audited = False  # whether ``Ready.answered`` is wanted
+        self._audited = audited  # whether ``Ready.answered`` is wanted
         self.connection = ServerConnection()
         self.writable = True  # false while the client does not read what it was sent
         self.busy = False  # a request is under way
@@ -213,7 +215,7 @@ class Session:
         request, self._request = self._request, None
         outcome = ("Ignored" if interrupted else code.split(".")[1]) if code else "Success"
         self._measure(type(request).__name__, outcome, self.last_used - began)
-        if self.audited:
+        if self._audited:
             name = self.client.login.name if user is None else user
             answered = Answered(request, code, name, self._reached, self.client.impersonated)
             self._ready.answered.append(answered)
