@@ -238,7 +238,7 @@ class RaftCore:
         commit_index = self._state.log.commit_index
         if leadership is None:
             return -1
-        if self._state.config.alone and not self._state.other_voters:  # nobody else can lead
+        if lease.is_endless(self._state):
             return commit_index if commit_index >= leadership.lease_start else -1
         return commit_index if lease.holds(leadership, now_ms, commit_index) else -1
 
@@ -248,7 +248,7 @@ class RaftCore:
         state, leadership = self._state, self._state.leadership
         if leadership is None or state.log.commit_index < leadership.lease_start:
             return 0
-        return inf if state.config.alone and not state.other_voters else leadership.lease_until_ms
+        return inf if lease.is_endless(state) else leadership.lease_until_ms
 
     @property
     def applied_index(self) -> int:

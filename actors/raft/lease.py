@@ -29,6 +29,7 @@ __all__ = [
     "give_up",
     "granted",
     "holds",
+    "is_endless",
     "is_promised",
     "relied_on_until",
     "wanted_ms",
@@ -70,6 +71,11 @@ def holds(leadership: Leadership, now_ms: int, commit_index: int) -> bool:
     For any thread: then ``commit_index`` must have been read after the clock.
     """
     return now_ms < leadership.lease_until_ms and commit_index >= leadership.lease_start
+
+
+def is_endless(state: State) -> bool:
+    """Whether a leader needs no promises: it is the only voter, so nobody else can be elected."""
+    return bool(state.config.read_lease_ms or state.config.alone) and not state.other_voters
 
 
 def give_up(leadership: Leadership, last_index: int) -> None:

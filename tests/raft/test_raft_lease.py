@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from math import inf
+
 import pytest
 from bench import acknowledge, append, change, command, elect, leader, make, step
 
 from rayft.actors.raft.core import RaftCore
+from rayft.actors.raft.membership import MemberRole
 from rayft.actors.raft.messages import (
+    AddMember,
     Heartbeat,
     HeartbeatReply,
     PeerDown,
@@ -143,4 +147,22 @@ def test_a_restart_does_not_end_a_promise() -> None:
 def test_a_new_leader_has_no_lease_before_it_has_committed_in_its_term() -> None:
     core = make([1, 1], read_lease_ms=LEASE_MS)
     elect(core)
+    assert not reads_at_once(core)
+
+
+@pytest.mark.parametrize("lease_ms", [LEASE_MS, 0])
+def test_the_only_voter_needs_no_round_unless_leases_are_off(lease_ms: int) -> None:
+    core = leader(voters=(1,), read_lease_ms=lease_ms)
+    core.advance_clock(core._state.now_ms + 10 * LEASE_MS)
+    assert core.leased_index(core._state.now_ms) == (core.commit_index if lease_ms else -1)
+
+
+def test_a_second_voter_ends_the_lease_of_the_only_one() -> None:
+    core = leader(voters=(1,), read_lease_ms=LEASE_MS)
+    assert change(core, AddMember(2, MemberRole.JOINING)) is None
+    assert core.lease_until_ms == inf
+    while core.membership.voters == (1,):
+        step(core, Tick(core.deadline_ms))
+        acknowledge(core, [2])
+    assert core.lease_until_ms == 0
     assert not reads_at_once(core)

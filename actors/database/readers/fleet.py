@@ -347,6 +347,7 @@ class Fleet:
 
     def _find_read_index(self, link: Link) -> None:
         """Answer a reader's question by a linearizable read of the server's own."""
+        self.post(())  # which renews the lease of the only voter
         now, system = self._clock(), self._machine.replica.databases.system
         request = FindDatabase(read_only=True, staleness_ms_max=0)
         context = RequestContext(

@@ -122,8 +122,9 @@ def shown(cluster: ReaderCluster) -> list[dict[str, Any]]:
 
 
 @MODES
-def test_reads_under_a_lease_send_their_server_nothing(mode: dict[str, Any]) -> None:
-    cluster, leader = filled(3)
+@pytest.mark.parametrize("size", [1, 3])
+def test_reads_under_a_lease_send_their_server_nothing(mode: dict[str, Any], size: int) -> None:
+    cluster, leader = filled(size)
     (reader,) = cluster.readers(leader)
     for _ in range(12):  # until the statement is known to be small, and the leader has a lease
         in_reader(cluster, leader, "RETURN 1", **mode)
