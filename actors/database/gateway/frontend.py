@@ -15,6 +15,7 @@ from rayft.actors.database.gateway.bolt_settings import BoltSettings
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.connections.admission import Visitor
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.connections.cohort import Cohort
 from rayft.actors.database.gateway.connections.listener import Listener, has_body, is_http
 from rayft.actors.database.gateway.connections.request_times import RequestTimes
 from rayft.actors.database.gateway.security.audit import AuditLog
@@ -43,6 +44,7 @@ class Frontend:
             for door in SocketKind
         }
         self.authenticator = self._authenticators[SocketKind.BOLT]
+        self._cohort = Cohort()
         self.times = RequestTimes()
         self.sessions: set[BoltProtocol] = set()
         self.numbers = itertools.count(1)  # of connections
@@ -124,7 +126,9 @@ class Frontend:
             if has_socket:
                 visitor.leave()
 
-        services = Services(self._router, authenticator, self.times.answered, self.audit)
+        services = Services(
+            self._router, authenticator, self.times.answered, self.audit, self._cohort
+        )
         session = BoltProtocol(next(self.numbers), services, closed, visitor)
         self.sessions.add(session)
         return session

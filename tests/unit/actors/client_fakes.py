@@ -8,6 +8,7 @@ from typing import Any
 from router_fakes import Servers
 
 from rayft.actors.database.gateway.connections.bolt_protocol import BoltProtocol, Services
+from rayft.actors.database.gateway.connections.cohort import Cohort
 from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.rpc.requests import Request
 from rayft.bolt.packer import Packer
@@ -23,12 +24,14 @@ SUCCESS, FAILURE = b"\xb1\x70", b"\xb1\x7f"
 class Client(asyncio.Transport):
     """The other end of a session: what it has sent is taken in, what it was told is kept."""
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: Servers, number: int = 1, cohort: Cohort | None = None) -> None:
         super().__init__()
         self.servers = servers
         self.told = b""
-        self.gone = False
-        self.session = BoltProtocol(1, Services(servers.router, Authenticator(servers.router)))
+        self.gone = self.is_paused = False
+        router = servers.router
+        services = Services(router, Authenticator(router), cohort=cohort or Cohort())
+        self.session = BoltProtocol(number, services)
         self.session.connection_made(self)
 
     def write(self, data: Any) -> None:
@@ -40,7 +43,14 @@ class Client(asyncio.Transport):
     def is_closing(self) -> bool:
         return self.gone
 
-    def resume_reading(self) -> None: ...
+    def pause_reading(self) -> None:
+        self.is_paused = True
+
+    def resume_reading(self) -> None:
+        self.is_paused = False
+
+    def abort(self) -> None:
+        self.gone = True
 
     def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None: ...
 

@@ -84,7 +84,7 @@ class Router:
         self._connect = connect
         self._readers = self.delivery.readers
         self._reader_ids = itertools.count(-1, -1)
-        self._loop = loop
+        self.loop = loop
         self._outboxes: dict[Server, RequestBatcher] = {}
         self._attempts = itertools.count(1)
         self._waiting: dict[int, _Waiting] = {}  # by the ids of the requests
@@ -98,7 +98,7 @@ class Router:
     def start(self, step: Step, resume: Resume) -> None:
         """Begin a step. ``resume`` is called once, later, unless the step is abandoned."""
         if type(step) is Pause:
-            self._pauses[resume] = step, self._loop.call_later(step.seconds, self._wake, resume)
+            self._pauses[resume] = step, self.loop.call_later(step.seconds, self._wake, resume)
             return
         assert isinstance(step, Ask)
         server = (self.view.servers if step.server > 0 else self._readers)[step.server]
@@ -124,7 +124,7 @@ class Router:
         try:
             while True:
                 step = steps.throw(result) if isinstance(result, Exception) else steps.send(result)
-                future: asyncio.Future[Any] = self._loop.create_future()
+                future: asyncio.Future[Any] = self.loop.create_future()
                 resume = partial(_set_result, future)
                 self.start(step, resume)
                 try:
@@ -178,7 +178,7 @@ class Router:
             return False
         elif (waiting := self._waiting.get(reply.id)) and waiting.attempt == reply.attempt:
             assert isinstance(waiting.server, ReaderPlace), "only readers say this"
-            waiting.server.running[reply.id] = self._loop.time()
+            waiting.server.running[reply.id] = self.loop.time()
             waiting.ask.deadline += waiting.ask.patience
         return True
 
@@ -197,7 +197,7 @@ class Router:
             channel = self._connect(introduction, endpoints, partial(self._lose_reader, number))
             new = ReaderPlace(introduction, id=number, endpoints=endpoints, channel=channel)
             readers[number] = new
-            self._outboxes[new] = RequestBatcher(self._loop, channel.send, self._lose)
+            self._outboxes[new] = RequestBatcher(self.loop, channel.send, self._lose)
         readers.arrange()
 
     def _lose_reader(self, number: int) -> None:
@@ -210,9 +210,9 @@ class Router:
             return False
         if server := newcomer.kind == "server" and self.view.servers.get(newcomer.server_id):
             send = partial(self._send, newcomer)
-            self._outboxes[server] = RequestBatcher(self._loop, send, self._lose)
+            self._outboxes[server] = RequestBatcher(self.loop, send, self._lose)
             self._drop_lost_servers()
-            self._loop.call_soon(self._wake_for_leader)
+            self.loop.call_soon(self._wake_for_leader)
             if newcomer.server_id == self.view.home:
                 self.watch_readers(newcomer.server_id)
         return True
@@ -234,11 +234,11 @@ class Router:
             # What waits at a leader that has stepped down may yet be committed, but not for ever.
             for waiting in of_leaders:
                 if waiting.ask.server == server_id:
-                    self._loop.call_later(waiting.ask.patience, self._end, waiting, TimeoutError())
+                    self.loop.call_later(waiting.ask.patience, self._end, waiting, TimeoutError())
         if view.leader and (view.term, view.leader) != before:
             for waiting in of_leaders:
                 if waiting.ask.request.term < view.term:
-                    self._loop.call_later(GRACE_SECONDS, self._end, waiting, ServerLost())
+                    self.loop.call_later(GRACE_SECONDS, self._end, waiting, ServerLost())
             self._wake_for_leader()
 
     # ----------------------------------------------------------------- ends of steps
@@ -280,10 +280,10 @@ class Router:
         if self._timer is not None:
             self._timer.cancel()
         self._timer_at = deadline
-        self._timer = self._loop.call_at(deadline, self._expire) if deadline < inf else None
+        self._timer = self.loop.call_at(deadline, self._expire) if deadline < inf else None
 
     def _expire(self) -> None:
-        now = max(self._loop.time(), self._timer_at)
+        now = max(self.loop.time(), self._timer_at)
         for waiting in [w for w in self._waiting.values() if w.ask.deadline <= now]:
             if waiting.ask.server < 0:  # the reader may yet begin what a server is to run now
                 self.notify(Release(transaction=waiting.ask.request.id), waiting.ask.server)

@@ -1,8 +1,8 @@
 """Runs a ``Session`` on an asyncio transport: feeds it events, and does what it asks for.
 
 The transport is a socket, a WebSocket, or the Query API's client in the same process. A request to
-a server leaves while the client's bytes are received, and the result is written while the server's
-reply is read. Only logins and commands run in a task.
+a server leaves in the turn after the client's bytes (``cohort.py``), and the result is written
+while the server's reply is read. Only logins and commands run in a task.
 """
 
 from __future__ import annotations
@@ -10,18 +10,20 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, cast
 
 from rayft.actors.base import limits
 from rayft.actors.base.addresses import join_host_port
 from rayft.actors.base.errors import Overloaded
+from rayft.actors.base.logs import log
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import Client, Login
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import Ask, Pause, Step
 from rayft.actors.database.gateway.commands.execution import execute
 from rayft.actors.database.gateway.connections.admission import Visitor
+from rayft.actors.database.gateway.connections.cohort import Cohort
 from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail
 from rayft.actors.database.gateway.security.authentication import Authenticator
 from rayft.actors.database.gateway.session.events import (
@@ -49,6 +51,7 @@ class Services:
     authenticator: Authenticator
     measure: Measure = lambda *_: None
     audit: AuditLog | None = None
+    cohort: Cohort = field(default_factory=Cohort)
 
 
 class BoltProtocol(asyncio.Protocol):
@@ -100,8 +103,14 @@ class BoltProtocol(asyncio.Protocol):
             self._trail = AuditTrail(self._services.audit, client.address)
 
     def data_received(self, data: bytes) -> None:
-        if data:
-            self._perform(self.session.receive(data))
+        if not data:
+            return
+        if (ready := self.session.receive(data)) is not None:
+            self._perform(ready)
+            return
+        self._services.cohort.join(self._advance, self._router.loop)
+        if self.session.connection.queue_full:
+            self._perform(Ready())  # which stops reading
 
     def eof_received(self) -> bool:
         self._perform(self.session.close())
@@ -120,9 +129,20 @@ class BoltProtocol(asyncio.Protocol):
     def resume_writing(self) -> None:
         self.session.last_used = self._router.view.clock()
         self.session.writable = True
-        asyncio.get_running_loop().call_soon(self._check_drained, self._step)
+        self._router.loop.call_soon(self._check_drained, self._step)
 
     # ----------------------------------------------------------------- what the session asks for
+
+    def _advance(self) -> bool:
+        """Take the session's next phase, and return whether another one follows."""
+        try:
+            if (ready := self.session.advance()) is None:
+                return True
+            self._perform(ready)
+        except Exception:
+            log.exception("a Bolt connection failed")
+            self.abort()
+        return False
 
     def _perform(self, ready: Ready) -> None:
         transport = self._transport
@@ -149,7 +169,7 @@ class BoltProtocol(asyncio.Protocol):
             self._router.start(step, self._resume)
         elif isinstance(step, Drain):
             # uvloop writes, and finds out whether the client reads, at the end of a turn.
-            asyncio.get_running_loop().call_soon(self._check_drained, step)
+            self._router.loop.call_soon(self._check_drained, step)
         else:
             self._task = asyncio.ensure_future(self._work_for(step))
             self._task.add_done_callback(self._on_task_done)

@@ -1,6 +1,7 @@
 """One client's session, as a state machine without I/O::
 
-    ready = session.receive(data)     # bytes from the client; b"" when it has closed its side
+    ready = session.receive(data)     # bytes from the client
+    ready = session.advance()         # after None: the next phase (``connections/cohort.py``)
     ready = session.resume(result)    # the result of ``ready.step``, or its error
     ready = session.close()           # the connection is gone
 
@@ -88,6 +89,7 @@ _ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"  # Neo4j's code for a seco
 _DONE, _PARTIAL = Status.DONE, Status.PARTIAL  # members of an enumeration are slow to look up
 # Of a driver's name for itself, which a gateway keeps for each connection.
 AGENT_CHARS_MAX = 256
+_END_OF_PHASE = Step()
 
 
 class Session:
@@ -107,7 +109,7 @@ class Session:
         self._clock = delivery.view.clock
         self._ready = Ready()
         self._request: Any = None  # the request that is being answered
-        self._waiting = False  # the session waits for the result of a step
+        self._waiting = False  # the session waits for the result of a step, or for ``advance``
         self._serving: Generator[Step | None, Any, None] | None = self._serve()
         self._greeting: dict[str, Any] = {}  # the extra fields of HELLO
         self._dialect = 0
@@ -125,27 +127,38 @@ class Session:
 
     # ----------------------------------------------------------------- events
 
-    def receive(self, data: bytes) -> Ready:
-        """Take bytes from the client, or ``b""`` when it has closed its side."""
-        if not data:
-            return self.close()
+    def receive(self, data: bytes) -> Ready | None:
+        """Take bytes from the client. After None, ``advance`` must be called."""
         connection = self.connection
         connection.receive_data(data)
         if self.busy and connection.interrupt_pending and connection.state in INTERRUPTIBLE:
             self._ready.abandon = True
             return self.resume(_Interrupted())
-        return Ready() if self._waiting else self.resume(None)
+        was_waiting, self._waiting = self._waiting, True
+        return Ready() if was_waiting else None
 
     def resume(self, result: Any) -> Ready:
         """Resume the session with the result of its last step, or with that step's error."""
+        while (ready := self.advance(result)) is None:
+            result = None
+        return ready
+
+    def advance(self, result: Any = None) -> Ready | None:
+        """Resume the session for one phase. After None, no other event may come before the next."""
         ready, serving = self._ready, self._serving
         if serving is not None:
             try:
-                failed = isinstance(result, BaseException)
-                ready.step = serving.throw(result) if failed else serving.send(result)
+                step = (
+                    serving.throw(result)
+                    if isinstance(result, BaseException)
+                    else serving.send(result)
+                )
             except StopIteration:
+                step = None
                 self._end()
-            self._waiting = ready.step is not None
+            if step is _END_OF_PHASE:
+                return None
+            ready.step, self._waiting = step, step is not None
         self._ready = Ready()
         return ready
 
@@ -345,6 +358,7 @@ class Session:
         answer = connection.send_encoded(_begun(shown, snapshot))
         if pipelined:  # one write then answers both
             self._begun = answer
+            yield _END_OF_PHASE
         else:
             self._write(answer)
 
@@ -446,6 +460,7 @@ class Session:
             yield from one_database(self._delivery, self.client, names, _ACCESS_MODE)
         elif database != begin.database:
             yield from transaction.move_to(database)
+        yield _END_OF_PHASE
         result = yield from transaction.run(statement)
         self._reached = transaction.database
         return result

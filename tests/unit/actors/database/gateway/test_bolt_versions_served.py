@@ -112,6 +112,7 @@ def test_the_home_database_comes_with_the_first_answer() -> None:
             client.send(HELLO, LOGON)
             await servers.quiet()
             client.send((0x11, {}))
+            await servers.quiet()
             [success] = decode_messages(client.told, PROTOCOLS[version].dialect)
             assert success.metadata == expected  # type: ignore[union-attr]
             begin = await client.ask("RETURN 1", Begin)

@@ -14,6 +14,7 @@ def test_begin_and_commit() -> None:
         client = await connected(servers)
 
         client.send((0x10, "BEGIN", {}, {}), (0x3F, {"n": -1}))
+        await servers.quiet()
         assert client.told.count(SUCCESS) == 2, "one for the query, one for its rows"
 
         begin = await client.ask("CREATE ()", Begin)
