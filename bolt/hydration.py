@@ -277,7 +277,7 @@ def unreadable(records: bytes, dialect: Dialect) -> bool:
 
 def parameter_hook(dialect: Dialect) -> StructureHook:
     """For values from a client: temporal and spatial ones. The hook raises ``ParameterError``."""
-    return _scalar_hook(dialect.utc, dialect.vectors, given=True)
+    return _scalar_hook(dialect.utc, dialect.vectors, True)
 
 
 @cache

@@ -295,18 +295,15 @@ class Packer:
     def _pack_list(self, value: list[Any] | tuple[Any, ...], depth: int) -> bytes:
         if depth <= 0:
             raise _too_deep()
-        if (
-            len(value) >= _FLOATS_MIN
-            and type(value[0]) is float
-            and set(map(type, value)) == _FLOAT
-        ):
-            return list_header(len(value)) + _pack_floats(value)
-        table, below = self._table, depth - 1
-        if len(value) >= _COLUMN_ITEMS_MIN:
-            items = self.pack_column(value, below)
-        else:
-            items = [table[type(item)](item, below) for item in value]
-        return list_header(len(value)) + b"".join(items)
+        size, table = len(value), self._table
+        if size < _COLUMN_ITEMS_MIN:
+            packed = _LIST_HEADERS[size]
+            for item in value:
+                packed += table[type(item)](item, depth - 1)
+            return packed
+        if size >= _FLOATS_MIN and type(value[0]) is float and set(map(type, value)) == _FLOAT:
+            return list_header(size) + _pack_floats(value)
+        return list_header(size) + b"".join(self.pack_column(value, depth - 1))
 
     def _pack_map(self, value: dict[Any, Any], depth: int) -> bytes:
         if depth <= 0:
@@ -326,9 +323,10 @@ class Packer:
             raise _too_deep()
         if len(fields) > 15:
             raise EncodingError(f"a structure has at most 15 fields, not {len(fields)}")
-        table, below = self._table, depth - 1
-        items = [table[type(field)](field, below) for field in fields]
-        return bytes((0xB0 + len(fields), tag)) + b"".join(items)
+        table, packed = self._table, bytes((0xB0 + len(fields), tag))
+        for field in fields:
+            packed += table[type(field)](field, depth - 1)
+        return packed
 
     def _by_fields(self, fields_of: FieldsFunction) -> PackFunction:
         def function(value: Any, depth: int) -> bytes:

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from heapq import merge
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
@@ -123,11 +123,9 @@ class Overlay:
             and self._type_names is root.type_names
         )
 
-    def __getattr__(self, name: str) -> Any:
-        """Delegate any other read to the root, as long as the overlay has no changes."""
-        if self._changed:
-            raise NeedsRootError
-        return getattr(self._root, name)
+    if TYPE_CHECKING:  # see ``_of_root``
+
+        def __getattr__(self, name: str) -> Any: ...
 
     # properties and labels
 
@@ -471,6 +469,22 @@ class Overlay:
         self._changed = True
         entities.deleted.add(owner)
         entities.values[owner] = {}
+
+
+def _of_root(name: str) -> property:
+    """Delegate a read to the root, as long as the overlay has no changes."""
+
+    def read(overlay: Overlay) -> Any:
+        if overlay._changed:
+            raise NeedsRootError
+        return getattr(overlay._root, name)
+
+    return property(read)
+
+
+# A ``__getattr__`` would slow down the access to each of an overlay's own attributes.
+for _name in set(dir(Root)) - set(dir(Overlay)):
+    setattr(Overlay, _name, _of_root(_name))
 
 
 def _value(entities: _Entities, stored: Callable[[int], Any], key: str, owner: int) -> Any:

@@ -91,7 +91,7 @@ class QuerySettings:
 
     def seconds(self, timeout_ms: int) -> float:
         """The time limit of a transaction whose client asked for ``timeout_ms`` (0: for none)."""
-        return min(timeout_ms / 1000, self.seconds_max) if timeout_ms else self.seconds_max
+        return timeout_ms / 1000 if 0 < timeout_ms < 1000 * self.seconds_max else self.seconds_max
 
 
 DEFAULT_QUERIES = QuerySettings()

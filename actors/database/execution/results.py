@@ -45,6 +45,7 @@ COLUMNS_ROWS_MAX = 4_096
 # So many heads and summaries are kept, without their times and bookmarks.
 _CACHED_MESSAGES_MAX = 1_024
 _T_LAST = pack("t_last")
+_DONE = Status.DONE  # members of an enumeration are slow to look up
 
 
 class Cursor:
@@ -215,7 +216,7 @@ def whole_reply(
     bookmark = index if autocommit else None
     tail = _summary(result, statement, database, bookmark, count > 0, is_unreadable)
     ms = _ms(seconds)
-    return Reply(request_id, Status.DONE, index, count, frame(head + ms), body, frame(tail + ms))
+    return Reply(request_id, _DONE, index, count, frame(head + ms), body, frame(tail + ms))
 
 
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:

@@ -48,7 +48,7 @@ _BREAK_EVEN_MAX = 2_048
 # Estimates of paths are often far too high, and a run that is tried in vain costs little.
 _ESTIMATE_SLACK = 16
 _WRITES = (p.Create, p.Merge, p.Update, p.Delete)
-# The balance stays within this many runs at the limit, so that old runs are forgotten.
+# The balance stays within about this many runs at the limit, so that old runs are forgotten.
 _BALANCE_RUNS = 8
 # What a run that is not tried adds to the balance, as a part of the limit. So at most this part of
 # the limit is wasted for each run of a statement that is always large.
@@ -151,8 +151,8 @@ class Generated:
             return None
         finally:
             run.end()
-        saved = self._break_even - run.steps
-        self._balance = min(self._balance + saved, _BALANCE_RUNS * steps_max)
+        if self._balance < _BALANCE_RUNS * steps_max or run.steps > self._break_even:
+            self._balance += self._break_even - run.steps
         return columns
 
 

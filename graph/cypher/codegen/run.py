@@ -91,7 +91,8 @@ class FunctionRun(Struct, eq=False):
     _begun: float | None = None
 
     def __post_init__(self) -> None:
-        self._steps_max = min(self._steps_max, self._limits.memory_bytes_max // _STEP_BYTES)
+        if self._limits.memory_bytes_max < self._steps_max * _STEP_BYTES:
+            self._steps_max = self._limits.memory_bytes_max // _STEP_BYTES
 
     @property
     def work(self) -> Work:

@@ -127,7 +127,7 @@ def _set_value(
     counters.properties_set += old is not None or value is not None
     if not is_same(old, value):
         columns.put(key, change.id, value)
-        replace_entries(root, indexes, change.id, change.key, old)
+        replace_entries(root, indexes, change.id, change.key, old, value)
 
 
 def _add_label(root: IndexReads, change: LabelAdded, counters: Counters) -> None:

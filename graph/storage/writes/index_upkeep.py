@@ -207,9 +207,9 @@ def remove_entries(root: IndexReads, indexes: Sequence[Index], owner: int) -> No
 
 
 def replace_entries(
-    root: IndexReads, indexes: Sequence[Index], owner: int, name: str, old: Any
+    root: IndexReads, indexes: Sequence[Index], owner: int, name: str, old: Any, new: Any
 ) -> None:
-    """Bring indexes up to date after one property of one entity has changed from ``old``."""
+    """Bring indexes up to date after one property of one entity has changed to ``new``."""
     for index in indexes:
         info = index.info
         if not root.is_member(info, owner):
@@ -217,7 +217,7 @@ def replace_entries(
         if not index.ordered:
             _replace_entry(root, index, owner, None, root.entry_key(index, owner))
             continue
-        values = root.indexed_values(info, owner)
+        values = [new] if len(info.top_keys) == 1 else root.indexed_values(info, owner)
         new_key = index.key(values)
         for place, key in enumerate(info.top_keys):  # several paths may begin with one key
             if key == name:
