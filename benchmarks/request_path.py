@@ -122,7 +122,8 @@ class Servers:
         data = encode_requests(requests)
         began = time.process_time()
         leader.dispatcher.submit(7, decode_requests(data))
-        leader.executor.scheduler.flush()
+        while leader.executor.scheduler.flush():
+            pass
         leader.machine.turn()
         if leader.machine.writer.long_writes.writes:  # it has run, and is taken in the next turn
             leader.machine.turn()

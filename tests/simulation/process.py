@@ -342,6 +342,9 @@ class Process:
     def _run_step(self, lane: Lane, finish: Finish) -> bool:
         random = self.random
         is_log = lane is self.mailbox.log
+        self.assembly.executor.scheduler.phase_seconds = random.choice(
+            (0, 1)
+        )  # one statement, or all
         step = partial(
             self._write if is_log else Lane.run, lane, finish, random.choice((1, 4, 256))
         )

@@ -87,7 +87,7 @@ class OpenTransaction(Struct, eq=False):
     peak_bytes: int = 0  # the greatest loan of memory since the query log has looked
     parameters_loan: object = None  # of the memory that its last large request takes
     job: Any = None  # the algorithm or projection that it runs (``graph/gds/jobs.py``)
-    mutex: RLock = field(default_factory=RLock)  # held while a statement runs
+    mutex: RLock = field(default_factory=RLock)  # held during each phase of a statement
 
     @property
     def name(self) -> str:
@@ -142,7 +142,6 @@ class OpenTransaction(Struct, eq=False):
 class Unanswered(Struct):
     """A statement that has written, and is answered once it has its locks (``refreshing.py``)."""
 
-    result: Result | None  # None for a COMMIT
     entities: ConflictKeys
     unique: ConflictKeys
     must_move: bool = False  # to the newest state, whatever the keys say
@@ -171,7 +170,7 @@ class RequestContext(Struct, eq=False):
     # Set for a batch of CALL { } IN TRANSACTIONS, and for the leader's own writes. It receives the
     # reply in place of a client, and finds the result in ``result``.
     on_reply: Callable[[RequestContext, Reply], None] | None = None
-    result: Result | None = None
+    result: Result | None = None  # of its statement, once that has run
     trigger: str = ""  # if the leader's own write is to work off the backlog of this trigger
     # The ``Executor.names_version`` in which ``database`` was found by its name, or UNBOUND.
     # None if the database is final, or the request names none.

@@ -1,8 +1,11 @@
 """Runs the statements of transactions, and sends the replies. It knows nothing of Raft.
 
 A transaction reads one view of its database. Its writes stay its own until COMMIT hands them to the
-state machine's writer. Every statement takes the same way (``run_here``): it is tried in the short
-lane, and moves to a query thread if the engine finds that it is not small.
+state machine's writer. Every statement takes the same phases (``scheduler.py``)::
+
+    set up  ->  run  ->  lock, if it has written  ->  answer
+
+It is tried in the short lane, and begins again in a query thread if it is not small.
 
 A statement that has written is answered when it has the locks on that, and may have to run again on
 a newer view (``isolation/refreshing.py``).
@@ -46,7 +49,7 @@ from rayft.actors.database.execution.query_log import QueryLog
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.execution.results import Cursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
-from rayft.actors.database.execution.scheduler import Replies, Scheduler
+from rayft.actors.database.execution.scheduler import Outcome, Replies, Scheduler
 from rayft.actors.database.execution.stages import Event, Stage
 from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc.dialects import DIALECTS
@@ -86,6 +89,8 @@ class Executor:
         run_short: queues a task in the short lane (``scheduler.py``).
         new_engine: makes an engine, anew whenever users have registered functions.
         after_pending, admit: ask the state machine, for ``Refresher`` and ``MemoryPool``.
+        before_long: is told of a statement that moves to a query thread.
+        failure: makes the reply for the error of a phase.
     """
 
     databases: Databases  # ``set_functions`` sets it
@@ -100,6 +105,8 @@ class Executor:
         *,
         after_pending: Callable[[Task], None] = lambda task: task(),
         admit: Callable[[int], None] = lambda _: None,
+        before_long: Callable[[RequestContext], None] = lambda _: None,
+        failure: Callable[[RequestContext, Exception], Reply | None] = RequestContext.failure,
     ) -> None:
         self.runtime = runtime
         self.settings = settings
@@ -114,11 +121,12 @@ class Executor:
             settings.server_bytes_max,
             admit,
         )
-        self.scheduler = Scheduler(run_short, runtime, self.reply_all)
+        self.scheduler = Scheduler(run_short, runtime, self.reply_all, failure)
         self.refresher = Refresher(self._start, after_pending)
         self.names_version = 0  # rises with each change of databases or users
         self._directory: Directory | None = None
         self._send = send
+        self._before_long = before_long
 
     def set_functions(self, databases: Databases, functions: Mapping[str, bytes]) -> None:
         """Set the databases, and make new engines. Prepared statements keep their functions."""
@@ -229,63 +237,45 @@ class Executor:
             self.reply(context, context.reply(Status.NOT_LEADER, view.term))
             return
         transaction.view = view
-        self.scheduler.short(self._run_short, context)
+        self.scheduler.run(self._set_up, context)
 
     def run(self, context: RequestContext) -> None:
         """Run a request's statement in its open transaction, and answer."""
-        self.scheduler.short(self._run_short, context)
+        self.scheduler.run(self._set_up, context)
 
-    def _run_short(self, context: RequestContext) -> Reply | None:
+    def _leave_short_lane(self, context: RequestContext) -> Reply | None:
         request = context.request
-        if request.size <= limits.SHORT_REQUEST_BYTES_MAX:
-            reply = self.run_here(context, short=True)
-            if reply is None or reply.status is not Status.DECLINED:
-                return reply
         if type(request) is Begin and request.only_if_small:
             return context.reply(Status.DECLINED)
-        self.scheduler.long(self.run_here, context)
+        self._before_long(context)
+        self.scheduler.run(self._set_up, context, short=False)
         return None
 
-    def run_here(self, context: RequestContext, *, short: bool = False) -> Reply | None:
-        """Run a statement and return its reply, or None if it waits.
-
-        With ``short``, the reply is DECLINED if the statement is not small.
-        """
-        transaction = context.transaction
+    def _set_up(self, context: RequestContext, short: bool) -> Outcome:
+        """Prepare a statement, and start its transaction if this is the first one."""
+        transaction, request = context.transaction, context.request
         assert transaction is not None, "the dispatcher has found it"
-        started = self.runtime.clock()
-        try:
-            with transaction.mutex:
-                transaction.run()
-                if context.statement is None:
-                    if type(context.request) is Commit:
-                        return self._run_recorded(context, transaction, short)
-                    return context.reply(Status.DONE, self._start(transaction).index)
-                prepared = context.prepared or self.prepare(context)
-                if transaction.may_write:
-                    return self._run_recorded(context, transaction, short)
-                return self._run_read(context, transaction, prepared, short)
-        except Exception as error:
-            return context.failure(error)
-        finally:
-            context.run_seconds += self.runtime.clock() - started
-
-    def _run_read(
-        self, context: RequestContext, transaction: OpenTransaction, prepared: Prepared, short: bool
-    ) -> Reply:
-        if not short and (common := self._common_view(context)) is not None:
-            transaction.view, transaction.work = common, None
-        view = self._start(transaction) if transaction.work is None else transaction.view
-        work, request = transaction.work, context.request
-        if work is None or view is None:
-            _closed(transaction)
-        if short and type(request) is not ReadPart:
-            result = work.run_small(prepared, context.parameters)
-        else:
-            result = None if short else work.run(prepared, context.parameters, _part(request))
-        if result is None:
-            return context.reply(Status.DECLINED)
-        return self.answer(context, result, view.index)
+        if short and request.size > limits.SHORT_REQUEST_BYTES_MAX:
+            return self._leave_short_lane(context)
+        transaction.run()
+        if context.statement is None:
+            if type(request) is not Commit:
+                return context.reply(Status.DONE, self._start(transaction).index)
+        elif context.prepared is None:
+            self.prepare(context)
+        if context.unanswered is not None:
+            return self._lock
+        common = None if short else self._common_view(context)
+        if not transaction.may_write:
+            if common is not None or transaction.work is None:
+                transaction.view = common or transaction.view
+                self._start(transaction)
+            return self._run_read
+        if not transaction.statements:
+            view = self._start(transaction)
+            if common is not None and common.root is view.root and common.index > view.index:
+                transaction.view = replace(view, index=common.index)
+        return self._run_recorded
 
     def _common_view(self, context: RequestContext) -> View | None:
         """A state that all servers have, if a transaction begins with a read on all of them."""
@@ -294,44 +284,57 @@ class Executor:
         is_first = is_parallel and type(context.request) is Begin
         return workers.common_view(context.transaction) if workers and is_first else None
 
-    def _run_recorded(
-        self, context: RequestContext, transaction: OpenTransaction, short: bool
-    ) -> Reply | None:
-        """Run a statement or move a COMMIT on, in a transaction that may write. It may wait."""
-        statement, prepared, bound = context.statement, context.prepared, context.bound
-        if not transaction.statements and context.unanswered is None:
-            common = None if short else self._common_view(context)
-            view = self._start(transaction)
-            if common is not None and common.root is view.root and common.index > view.index:
-                transaction.view = replace(view, index=common.index)
-        while True:
-            recording = transaction.recording or _closed(transaction)
-            if (write := context.unanswered) is not None:
-                result = write.result
-            elif statement and prepared and bound:
-                result = recording.run(statement, prepared, context.parameters, short)
-                if result is None:
-                    return context.reply(Status.DECLINED)
-                if not bound.writes:
-                    break
-                keys = recording.written.add_statement(recording.work.write_set)
-                # After a move, the earlier statements may have written other entities.
-                keys = recording.written.joined() if context.moves else keys
-                context.unanswered = Unanswered(result, *keys)
-            else:
-                result, keys = None, recording.written.joined()
-                context.unanswered = Unanswered(None, *keys, must_move=not context.moves)
-            step = self.refresher.advance(context, recording, partial(self.run, context), short)
-            if step is Next.ANSWER:
-                break
-            if step is not Next.RUN_AGAIN:
-                return None if step is Next.WAIT else context.reply(Status.DECLINED)
-        view = transaction.view or _closed(transaction)
+    def _run_read(self, context: RequestContext, short: bool) -> Outcome:
+        transaction, prepared = context.transaction, context.prepared
+        assert transaction is not None and prepared is not None, "it is set up"
+        work = transaction.work or _closed(transaction)
+        if not short:
+            context.result = work.run(prepared, context.parameters, _part(context.request))
+        elif type(context.request) is not ReadPart:
+            context.result = work.run_small(prepared, context.parameters)
+        return self._leave_short_lane(context) if context.result is None else self._answer
+
+    def _run_recorded(self, context: RequestContext, short: bool) -> Outcome:
+        """Run a statement in a transaction that may write. A COMMIT has none."""
+        transaction, statement, prepared = context.transaction, context.statement, context.prepared
+        assert transaction is not None, "it is set up"
+        recording = transaction.recording or _closed(transaction)
+        if statement is None or prepared is None or context.bound is None:
+            keys = recording.written.joined()
+            context.unanswered = Unanswered(*keys, must_move=not context.moves)
+            return self._lock
+        context.result = recording.run(statement, prepared, context.parameters, short)
+        if context.result is None:
+            return self._leave_short_lane(context)
+        return self._lock if context.bound.writes else self._answer
+
+    def _lock(self, context: RequestContext, short: bool) -> Outcome:
+        """Lock what a statement has written. It may have to wait, or to run again."""
+        transaction = context.transaction
+        assert transaction is not None, "it is set up"
+        recording = transaction.recording or _closed(transaction)
+        if context.unanswered is None:
+            keys = recording.written.add_statement(recording.work.write_set)
+            # After a move, the earlier statements may have written other entities.
+            context.unanswered = Unanswered(*recording.written.joined() if context.moves else keys)
+        step = self.refresher.advance(context, recording, partial(self.run, context), short)
+        if step is Next.ANSWER:
+            return self._answer
+        if step is Next.RUN_AGAIN:
+            return self._run_recorded
+        return None if step is Next.WAIT else self._leave_short_lane(context)
+
+    def _answer(self, context: RequestContext, short: bool) -> Outcome:
+        transaction, result = context.transaction, context.result
+        assert transaction is not None and transaction.view is not None, "it is set up"
         if result is None:
             assert context.on_view is not None, "``refresh`` has set it"
-            return context.on_view(context, view)
-        transaction.statements += 1
-        return self.answer(context, result, view.index, recording)
+            return context.on_view(context, transaction.view)
+        recording = None
+        if transaction.may_write:
+            recording = transaction.recording or _closed(transaction)
+            transaction.statements += 1
+        return self.answer(context, result, transaction.view.index, recording)
 
     def refresh(self, context: RequestContext, then: Callable[[RequestContext], None]) -> None:
         """Move a transaction whose COMMIT has met a conflict to the newest state; call ``then``.
@@ -339,7 +342,7 @@ class Executor:
         If it cannot move, the COMMIT is answered with the reason.
         """
         context.unanswered, context.moves, context.on_view = None, 0, lambda *_: then(context)
-        self.scheduler.long(self.run_here, context)
+        self.scheduler.run(self._set_up, context, short=False)
 
     def _start(self, transaction: OpenTransaction) -> View:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""
@@ -476,20 +479,14 @@ class Executor:
     def pull(self, context: RequestContext, cursor: Cursor) -> None:
         """Schedule the reply to a Pull or Discard request on an open cursor."""
         at_hand = cursor.result.held is not None or type(context.request) is Discard
-        lane = self.scheduler.short if at_hand else self.scheduler.long
-        lane(partial(self._pull, cursor), context)
+        self.scheduler.run(partial(self._pull, cursor), context, short=at_hand)
 
-    def _pull(self, cursor: Cursor, context: RequestContext) -> Reply:
-        request, transaction, clock = context.request, cursor.transaction, self.runtime.clock
-        started = clock()
-        try:
-            with transaction.mutex:
-                transaction.check_not_aborted()
-                cursor.finished = type(request) is Discard
-                rows = request.rows if type(request) is Pull else 0
-                reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, clock)
-        finally:
-            context.run_seconds += clock() - started
+    def _pull(self, cursor: Cursor, context: RequestContext, short: bool) -> Reply:
+        request = context.request
+        cursor.transaction.check_not_aborted()
+        cursor.finished = type(request) is Discard
+        rows = request.rows if type(request) is Pull else 0
+        reply = cursor.next_reply(request.id, rows, limits.REPLY_BYTES_MAX, self.runtime.clock)
         if cursor.finished:
             self.transactions.remove_cursor(cursor)
         return reply

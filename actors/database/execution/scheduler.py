@@ -1,7 +1,9 @@
 """Which thread runs a statement. There are two lanes.
 
-The *short lane* belongs to the server loop (``server/mailbox.py``). Its tasks do a bounded amount
-of work, and the replies of one step leave together.
+The *short lane* belongs to the server loop (``server/mailbox.py``). A request's work there is a
+chain of *phases*, each of which does a bounded amount. All requests that wait take their first
+phase, then all take their second, and so on, and their replies leave together. This is *cohort
+scheduling*: the code of one phase stays in the processor's caches, which that of all does not.
 
 The *long lane* is the query threads, in which tasks take turns (``query_threads.py``).
 
@@ -12,8 +14,11 @@ Autocommit writes begin in neither, but in the state machine, where other writes
 from __future__ import annotations
 
 import threading
+from collections import deque
 from collections.abc import Callable
+from contextlib import nullcontext
 from functools import partial
+from typing import TypeAlias
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
@@ -23,19 +28,28 @@ from rayft.actors.database.rpc.replies import Reply
 from rayft.graph.cypher.runtime.budget import TERMINATED
 from rayft.graph.errors import GraphError, LimitError
 
-__all__ = ["Overran", "Replies", "Scheduler", "Trial"]
+__all__ = ["Outcome", "Overran", "Phase", "Replies", "Scheduler", "Trial"]
+
+# The requests that have not had a phase after so long wait for the lane's next step.
+PHASE_SECONDS = 0.0007
+_AT_ONCE = 1e-9
+_NO_MUTEX = nullcontext()
 
 Replies = list[tuple[RequestContext, Reply]]
-# Returns the reply, or None if it has passed the request on. What it raises is the reply, too.
-Step = Callable[[RequestContext], Reply | None]
+# The reply, the next phase, or None if the request has been passed on.
+Outcome: TypeAlias = "Reply | Phase | None"
+# Is told whether it runs in the short lane, and has its transaction's mutex.
+Phase: TypeAlias = Callable[[RequestContext, bool], Outcome]
+_Cohort = deque[tuple[Phase, RequestContext]]
 
 
 class Scheduler:
-    """Runs steps of requests, and hands their replies to ``reply_all``. Thread-safe.
+    """Runs the work of requests, and hands their replies to ``reply_all``. Thread-safe.
 
     Args:
         run_short: queues a task in the short lane, whose steps end with ``flush``.
         runtime: has the query threads.
+        failure: makes the reply for what the work has raised.
     """
 
     def __init__(
@@ -43,35 +57,77 @@ class Scheduler:
         run_short: Callable[[Task], None],
         runtime: Runtime,
         reply_all: Callable[[Replies], None],
+        failure: Callable[[RequestContext, Exception], Reply | None],
     ) -> None:
+        self.phase_seconds = PHASE_SECONDS
         self._run_short = run_short
         self._run_long = runtime.run_reads
+        self._clock = runtime.clock
         self._reply_all = reply_all
-        self._replies: Replies = []  # of the short lane
+        self._failure = failure
+        self._waiting: _Cohort = deque()
+        self._is_due = False  # the short lane has been asked for a step
 
-    def short(self, step: Step, context: RequestContext) -> None:
-        self._run_short(partial(self._short, step, context))
+    def run(self, phase: Phase, context: RequestContext, short: bool = True) -> None:
+        """Queue a request's first phase, in the short lane or else in the long one."""
+        if not short:
+            self.long(partial(self._take_all, phase), context)
+            return
+        self._waiting.append((phase, context))
+        if not self._is_due:
+            self._is_due = True
+            self._run_short(lambda: None)
 
-    def long(self, step: Step, context: RequestContext) -> None:
-        self._run_long(partial(self._long, step, context))
+    def long(self, work: Callable[[RequestContext], Reply | None], context: RequestContext) -> None:
+        """Queue work in the long lane that takes no mutex, and has one phase."""
+        self._run_long(partial(self._long, work, context))
 
     def flush(self) -> float:
-        """Send the replies of the short lane. Returns 0, as the ``Finish`` of its steps."""
-        replies, self._replies = self._replies, []
-        self._reply_all(replies)
-        return 0.0
+        """Run a step of the short lane, and send its replies. This is the lane's ``Finish``."""
+        self._is_due, waiting, replies = False, self._waiting, Replies()
+        cohort = self._advance(waiting, replies)
+        while cohort:
+            late, cohort = cohort, self._advance(cohort, replies)
+            waiting.extendleft(reversed(late))
+        if replies:
+            self._reply_all(replies)
+        return _AT_ONCE if waiting else 0.0
 
-    def _short(self, step: Step, context: RequestContext) -> None:
+    def _advance(self, cohort: _Cohort, replies: Replies) -> _Cohort:
+        """Take one phase of the first requests out of a cohort, and return those that go on."""
+        following: _Cohort = deque()
+        end = self._clock() + self.phase_seconds
+        while cohort:
+            phase, context = cohort.popleft()
+            outcome = self._take(phase, context, True)
+            if isinstance(outcome, Reply):
+                replies.append((context, outcome))
+            elif outcome is not None:
+                following.append((outcome, context))
+            if self._clock() >= end:
+                break
+        return following
+
+    def _take(self, phase: Phase, context: RequestContext, short: bool) -> Outcome:
+        transaction, started = context.transaction, self._clock()
         try:
-            reply = step(context)
+            with _NO_MUTEX if transaction is None else transaction.mutex:
+                return phase(context, short)
         except Exception as error:
-            reply = context.failure(error)
-        if reply is not None:
-            self._replies.append((context, reply))
+            return self._failure(context, error)
+        finally:
+            context.run_seconds += self._clock() - started
 
-    def _long(self, step: Step, context: RequestContext) -> None:
+    def _take_all(self, outcome: Outcome, context: RequestContext) -> Reply | None:
+        while callable(outcome):
+            outcome = self._take(outcome, context, False)
+        return outcome
+
+    def _long(
+        self, work: Callable[[RequestContext], Reply | None], context: RequestContext
+    ) -> None:
         try:
-            reply = step(context)
+            reply = work(context)
         except Exception as error:
             reply = context.failure(error)
         context.run_seconds = max(context.run_seconds - seconds_waited(), 0.0)

@@ -75,12 +75,16 @@ def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: 
     moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
     view = kept.at(context.database, moved.index)
     is_short = view is not None and len(moved.statements) <= SHORT_STATEMENTS_MAX
-    lane = executor.scheduler.short if is_short else executor.scheduler.long
-    lane(partial(_adopt, executor, moved, view, newest), context)
+    executor.scheduler.run(partial(_adopt, executor, moved, view, newest), context, is_short)
 
 
 def _adopt(
-    executor: Executor, moved: _Moved, kept: View | None, newest: View, context: RequestContext
+    executor: Executor,
+    moved: _Moved,
+    kept: View | None,
+    newest: View,
+    context: RequestContext,
+    _: bool,
 ) -> None:
     """Without a ``kept`` view, the earlier statements must give the same rows on the newest."""
     transaction, record, binder = context.transaction, context.database.record, executor.binder
@@ -95,16 +99,13 @@ def _adopt(
         bound = binder.bind(context.request, record, one)
         transaction.rights |= bound.rights
         transaction.bound = transaction.bound or bound
-    with transaction.mutex:
-        query_limits, runtime = executor.limits_of(transaction), executor.runtime
-        recording = Recording(
-            engine, view.root, view.ids, query_limits, runtime, False, moved.began_ns
-        )
-        transaction.view, transaction.recording = view, recording
-        recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
-        if kept is None:
-            recording.verify()
-        transaction.work = recording.work
-        transaction.statements = max(len(prepared), 1)
-        transaction.began_at -= moved.seconds
+    query_limits, runtime = executor.limits_of(transaction), executor.runtime
+    recording = Recording(engine, view.root, view.ids, query_limits, runtime, False, moved.began_ns)
+    transaction.view, transaction.recording = view, recording
+    recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
+    if kept is None:
+        recording.verify()
+    transaction.work = recording.work
+    transaction.statements = max(len(prepared), 1)
+    transaction.began_at -= moved.seconds
     executor.run(context)

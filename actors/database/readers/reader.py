@@ -117,7 +117,15 @@ class Reader(Keeper):
             lambda note: self._send(messages.Parts(note)),
         )
         runtime = self.parts.within(runtime)
-        self.executor = Executor(runtime, self._reply, lambda task: task(), settings, new_engine)
+        self.executor = Executor(
+            runtime,
+            self._reply,
+            lambda task: task(),
+            settings,
+            new_engine,
+            before_long=self._note_long,
+            failure=self._failure,
+        )
         self._transactions = self.executor.transactions
         self._following = Following(self.follower, board, self.executor, self._send, self._update)
         self._backups = Backups(self.executor)
@@ -199,13 +207,13 @@ class Reader(Keeper):
         """End a step of the lane. Returns the seconds after which another one is wanted, or 0."""
         following = self._following
         following.serve()
-        self.executor.scheduler.flush()
+        wait = self.executor.scheduler.flush()
         is_applied = self.follower.replica.applied_index >= following.committed
         if is_applied and self._has_ticked and not self._is_current:
             self._is_current = True
             self._report()
-        if self._held_due == inf:
-            return 0.0
+        if wait or self._held_due == inf:
+            return wait
         if (now := self._clock()) >= self._held_due:
             self._report_held(now)
         return 0.0 if self._held_due == inf else self._held_due - now
@@ -293,7 +301,7 @@ class Reader(Keeper):
         except Exception:  # the server finds the error, too, and logs it
             is_fit = False
         if is_fit:
-            executor.scheduler.short(self._run_short, context)
+            self._run(context)
         else:
             executor.reply(context, context.reply(Status.DECLINED))
 
@@ -346,39 +354,26 @@ class Reader(Keeper):
         elif context.bound is not None and context.bound.writes:
             is_fit = True  # it fails, as anywhere in read mode
         if is_fit:
-            executor.scheduler.short(self._run_short, context)
+            self._run(context)
         elif reply := self._decline(context):
             executor.reply(context, reply)
 
-    def _run_short(self, context: RequestContext) -> Reply | None:
-        if context.request.size <= limits.SHORT_REQUEST_BYTES_MAX:
-            reply = self.executor.run_here(context, short=True)
-            if reply is None or reply.status is not Status.DECLINED:
-                return self._unless_lacking(context, reply)
-        self._note_long(context)
-        self.executor.scheduler.long(self._run_long, context)
-        return None
-
-    def _run_long(self, context: RequestContext) -> Reply | None:
-        return self._unless_lacking(context, self.executor.run_here(context))
+    def _run(self, context: RequestContext) -> None:
+        if self._held_due == inf and context.transaction and not context.transaction.autocommit:
+            self._held_due = context.received + HELD_SECONDS
+        self.executor.run(context)
 
     def _note_long(self, context: RequestContext) -> None:
         """Tell the gateway that a statement takes long, and the server that it may take memory."""
         self._reply(context.gateway, [context.reply(Status.RUNNING).answering(context.request)])
-        self._watch_held(context)
         if not self._is_borrowing:
             self._report(is_borrowing=True)
 
-    def _watch_held(self, context: RequestContext) -> None:
-        if self._held_due == inf and context.transaction and not context.transaction.autocommit:
-            self._held_due = context.received + HELD_SECONDS
-
-    def _unless_lacking(self, context: RequestContext, reply: Reply | None) -> Reply | None:
+    def _failure(self, context: RequestContext, error: Exception) -> Reply | None:
         """Decline a statement that has lacked memory, a thread or an index, as a server may not."""
-        if reply is None or reply.status is not Status.FAILED:
-            self._watch_held(context)
-            return reply
-        return self._decline(context) if reply.head.startswith(_TRANSIENT) else reply
+        reply = context.failure(error)
+        has_lacked = context.prepared is not None and reply.head.startswith(_TRANSIENT)
+        return self._decline(context) if has_lacked else reply
 
     def _decline(self, context: RequestContext) -> Reply | None:
         """The reply that declines a statement; None if it was sent, and leaves results open."""

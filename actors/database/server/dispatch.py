@@ -469,7 +469,7 @@ class Dispatcher:
         context.request.database = context.database.name
         if self._fleet is None or not self._fleet.links:
             return self._inform(context.request)
-        short = partial(self._executor.scheduler.short, lambda _: self._inform(context.request))
+        short = partial(self._executor.scheduler.run, lambda *_: self._inform(context.request))
         self._fleet.ask_all(requests.QueryStatistics(), lambda _: short(context))
         return None
 

@@ -96,7 +96,8 @@ class OneMachine:
         if len(self._short) == 1:
             while self._short:
                 self._short[0]()
-                self.executor.scheduler.flush()
+                while self.executor.scheduler.flush():
+                    pass
                 self._short.popleft()
 
     def submit(self, task: Task) -> None:
