@@ -6,6 +6,7 @@ groups never mix them; and an aggregation without keys gives a row for each of t
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
@@ -27,7 +28,7 @@ from rayft.graph.cypher.operators.rows import ProjectOperator
 from rayft.graph.cypher.operators.scans import NodeScanOperator
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
+from rayft.graph.cypher.runtime.grouping import Grouper, RowGrouper, first_rows
 from rayft.graph.cypher.runtime.integer_codes import Counter, IntegerCodes
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
@@ -83,6 +84,13 @@ class AggregationOperator(Operator):
         rows = self.input.stream(execution.in_bulk(self.bulk_keys))
         last_node = -1
         for chunk in by_bytes(rows, self.keys_read, execution):
+            if order is not None and not groups.count and (places := order.row_keys(execution)):
+                single = _Groups(self, execution, RowGrouper)
+                single.add(chunk)
+                if all(order.are_unique(single.grouper.pieces(place)[0]) for place in places):
+                    yield from single.finish()
+                    continue
+                deque(single.finish(), 0)  # which gives back their memory
             if order is not None and groups.count > _HELD_GROUPS:
                 cut = order.first_row_after(chunk, last_node)
                 if cut < chunk.length:
@@ -106,16 +114,19 @@ class _Groups:
 
     __slots__ = ("_by_entity", "_execution", "_operator", "_states", "count", "grouper")
 
-    def __init__(self, operator: AggregationOperator, execution: Execution) -> None:
+    def __init__(
+        self, operator: AggregationOperator, execution: Execution, grouper: type[Grouper] = Grouper
+    ) -> None:
         self._operator, self._execution = operator, execution
         carried, budget, subject = execution.carried, execution.budget, operator.subject
-        self.grouper = Grouper(len(operator.keys) + len(carried), budget)
+        self.grouper = grouper(len(operator.keys) + len(carried), budget)
         if carried and not operator.keys:
             outer = execution.argument
             self.grouper.assign([outer.columns[name] for name in carried], outer.length)
         self.count = self.grouper.group_count
         self._states = [column.aggregate.create_in(execution) for column in operator.aggregates]
-        self._by_entity = None if carried or subject is None else _EntityGroups(subject, budget)
+        has_repeats = not carried and grouper is Grouper
+        self._by_entity = _EntityGroups(subject, budget) if subject and has_repeats else None
 
     def _grouped(self, chunk: Chunk) -> IntArray:
         execution = self._execution

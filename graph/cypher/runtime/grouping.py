@@ -26,7 +26,7 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary, order_keys
 from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
-__all__ = ["Grouper", "concat_values", "first_rows"]
+__all__ = ["Grouper", "RowGrouper", "concat_values", "first_rows"]
 
 # Up to so many rows are sooner made distinct by a dictionary.
 _FIRST_ROWS = 512
@@ -398,6 +398,16 @@ class Grouper:
     def key_columns(self) -> list[Vector]:
         """For each key a vector of ``group_count`` values, the first seen of each group."""
         return [concat_values(pieces) for pieces in self._pieces]
+
+
+class RowGrouper(Grouper):
+    """Makes a group of each row, whatever its keys are."""
+
+    def assign(self, keys: Sequence[Vector], length: int) -> tuple[IntArray, int]:
+        for pieces, key in zip(self._pieces, keys, strict=True):
+            pieces.append(key)
+        self.group_count += length
+        return np.arange(self.group_count - length, self.group_count), self.group_count
 
 
 def _is_coded(key: Vector) -> bool:

@@ -9,6 +9,7 @@ import pytest
 from rayft.graph.cypher.operators import aggregate
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.counting.room import CannotCountError
+from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import LimitError
 from tests.differential.compare import always_counting
@@ -49,6 +50,11 @@ def _graph(people=PEOPLE, **limits):
         f"{PAIRS} WHERE a.id < b.id RETURN a, b.k, count(*)",
         f"{PAIRS} RETURN a.mail, b.mail, count(*)",  # two lack it
         f"{PAIRS} RETURN a.k, b.k, count(*)",  # not unique
+        f"{PAIRS} RETURN a.id, b.mail, count(*), collect(b.k), count(DISTINCT b.k)",
+        f"{PAIRS} RETURN a, b, a.k, count(*), sum(a.k + b.k), avg(b.id)",
+        f"{PAIRS} WITH a, b.k AS b RETURN a.id, b, count(*)",
+        f"{PAIRS} MATCH (b)-[l:LIKES]->() RETURN a.id, b.id, count(*), max(id(l))",
+        "MATCH (a:P)-[:LIKES]->(:M)<-[:LIKES]-(:P) RETURN a.mail, count(*)",
         f"{LISTED} RETURN a.id, m.k, collect(b.id), count(DISTINCT b.k), max(id(l))",
         f"{LISTED} RETURN a.mail, count(l)",
         "MATCH (a) RETURN a.id, count(*)",  # unique only among those with a label
@@ -63,9 +69,17 @@ def test_groups_are_those_of_one_table(monkeypatch, text, counts):
     if not counts:
         monkeypatch.setattr(CountMatchesOperator, "_counted", refuse)
     with always_counting():
-        expected = _graph(chunk_rows=37).run(text)
+        with monkeypatch.context() as patch:
+            patch.setattr(aggregate, "node_order", lambda *_: None)
+            expected = _graph(chunk_rows=37).run(text)
         monkeypatch.setattr(aggregate, "_HELD_GROUPS", 3)
         assert _graph(chunk_rows=37).run(text) == expected
+
+
+def test_counted_pairs_with_unique_keys_are_not_looked_up(monkeypatch):
+    monkeypatch.setattr(Grouper, "assign", lambda *_: pytest.fail("a group was looked up"))
+    with always_counting():
+        assert len(_graph().run(f"{PAIRS} WHERE a.id < b.id RETURN a.id, b, count(*)")) == 1_770
 
 
 def test_pairs_of_nodes_need_no_room_for_all_groups(monkeypatch):
