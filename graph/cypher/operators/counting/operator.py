@@ -191,7 +191,8 @@ class CountMatchesOperator(Operator):
         """The counts for the given first nodes, or for any: all at once if that fits."""
 
         def count(first: Weights | None) -> Iterator[Counts]:
-            factors = Factors(self.compiled, first, execution, room, first is not given)
+            is_piece = first is not given or execution.part is not None
+            factors = Factors(self.compiled, first, execution, room, is_piece)
             return self._sums(factors, variables, execution.budget, room)
 
         used_bytes = execution.budget.used_bytes
