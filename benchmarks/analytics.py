@@ -8,7 +8,7 @@ Each engine loads the Parquet files of ``social_network.py`` in a process of its
 each statement three times. The best elapsed time counts, and the answers must be equal. Rayft then
 makes a small write, and answers once more. This needs Linux.
 
-With ``--cores``, Rayft answers on one core and on all, in process and as a server, five times each.
+With ``--cores``, Rayft answers on one core and on all in turns, in process and as a server.
 The mean gain is that of the statements which take over half a second on one core. It also times a
 lookup beside a long statement, which ``rand()`` keeps in one piece for comparison.
 """
@@ -19,6 +19,7 @@ import argparse
 import multiprocessing
 import os
 import re
+import shutil
 import statistics
 import tempfile
 import time
@@ -36,7 +37,9 @@ from social_network import STATEMENTS, Network
 
 ROUNDS = 3
 # Some statements are divided only from their third run on.
-CORES_ROUNDS, LONG_SECONDS = 5, 0.5
+WARM_ROUNDS, LONG_ROUNDS, LONG_SECONDS = 2, 5, 0.5
+# Of each process of ``--cores``: what it has opened, and its database.
+OPENED: dict[str, Any] = {}
 # It changes a text, a number and relationships of each large type, and UNDO takes that back.
 SMALL_WRITE = """
 MATCH (m:Message {id: 7})-[:HAS_CREATOR]->(p), (t:Tag {id: 7})
@@ -157,35 +160,35 @@ def report(ours: dict[str, Timing], theirs: dict[str, Timing]) -> None:
 def load_and_close(job: Job) -> None:
     import rayft
 
-    with rayft.open(job.folder / "data") as db:
+    with rayft.open(job.folder / "one" / "data") as db:
         fill(db, job)
+    shutil.copytree(job.folder / "one", job.folder / "all")
 
 
-def best_times(job: Job, cores: set[int], is_served: bool) -> dict[str, Timing]:
-    """The statements on some cores, in ``rayft.open`` or on one server. Call in a new process."""
+def open_on(folder: Path, cores: set[int], is_served: bool) -> None:
+    """Open a database on some cores, in ``rayft.open`` or as one server. Call in a new process."""
     os.sched_setaffinity(0, cores)
     import rayft
 
-    with ExitStack() as stack:
-        if is_served:
-            server = stack.enter_context(LocalCluster(keep=True, servers=1, root=job.folder))
-            db = stack.enter_context(rayft.connect(f"bolt://{server.addresses[0]}"))
-        else:
-            db = stack.enter_context(rayft.open(job.folder / "data"))
-        timings = {}
-        for name, text in STATEMENTS.items():
-            runs = [timed(partial(rows_of, db, text)) for _ in range(CORES_ROUNDS)]
-            assert all(rows == runs[0][1] for _, rows in runs), f"{name} has several answers"
-            timings[name] = Timing(min(seconds for seconds, _ in runs), 0, runs[0][1])
-        if len(cores) > 1:
-            whole = STATEMENTS["like_alike"].replace("RETURN", "WITH") + " RETURN n, rand()"
-            for way, text in (("in one piece", whole), ("in parts", STATEMENTS["like_alike"])):
-                print(f"a lookup beside `like_alike` {way}: {lookups_beside(db, text)}", flush=True)
-        return timings
+    stack = OPENED["stack"] = ExitStack()
+    if is_served:
+        server = stack.enter_context(LocalCluster(keep=True, servers=1, root=folder))
+        OPENED["db"] = stack.enter_context(rayft.connect(f"bolt://{server.addresses[0]}"))
+    else:
+        OPENED["db"] = stack.enter_context(rayft.open(folder / "data"))
 
 
-def lookups_beside(db: Any, text: str) -> str:
+def close_opened() -> None:
+    OPENED["stack"].close()
+
+
+def ask_opened(text: str) -> tuple[float, Any]:
+    return timed(partial(rows_of, OPENED["db"], text))
+
+
+def lookups_beside(text: str) -> str:
     """The latency of a small statement while a long one runs."""
+    db = OPENED["db"]
     lookup, seconds = partial(rows_of, db, LOOKUP), list[float]()
     for _ in range(100):
         lookup()
@@ -201,22 +204,39 @@ def lookups_beside(db: Any, text: str) -> str:
     )
 
 
-def compare_cores(job: Job) -> None:
-    in_new_process(load_and_close, job)
-    every = os.sched_getaffinity(0)
-    for place, is_served in (("in process", False), ("on a server", True)):
-        one, many = (
-            in_new_process(best_times, job, cores, is_served) for cores in ({min(every)}, every)
-        )
+def in_turns(processes: list[ProcessPoolExecutor], text: str, rounds: int) -> list[float]:
+    """The best time of a statement in each process. Their answers must be equal."""
+    runs = [[one.submit(ask_opened, text).result() for one in processes] for _ in range(rounds)]
+    assert all(rows == runs[0][0][1] for turn in runs for _, rows in turn), (
+        f"answers differ: {text}"
+    )
+    return [min(seconds for seconds, _ in own) for own in zip(*runs, strict=True)]
+
+
+def compare_cores(job: Job, place: str, *, is_served: bool) -> None:
+    every, spawn = os.sched_getaffinity(0), multiprocessing.get_context("spawn")
+    with ExitStack() as stack:
+        processes = [stack.enter_context(ProcessPoolExecutor(1, spawn)) for _ in range(2)]
+        for process, name, cores in zip(
+            processes, ("one", "all"), ({min(every)}, every), strict=True
+        ):
+            process.submit(open_on, job.folder / name, cores, is_served).result()
+            stack.callback(process.submit, close_opened)
         print(f"| {place} | one core, ms | {len(every)} cores, ms | gain |\n|---|---:|---:|---:|")
-        gains = {name: one[name].seconds / many[name].seconds for name in STATEMENTS}
-        for name, gain in gains.items():
-            assert one[name].rows == many[name].rows, f"{name}: the answers differ"
-            times = " | ".join(f"{each[name].seconds * 1000:,.0f}" for each in (one, many))
-            print(f"| `{name}` | {times} | {gain:.2f} |")
-        long = [gain for name, gain in gains.items() if one[name].seconds > LONG_SECONDS]
-        mean = f"{statistics.geometric_mean(long):.2f}" if long else "none"
-        print(f"geometric mean of the gains of {len(long)} long statements: {mean}", flush=True)
+        gains = []
+        for name, text in STATEMENTS.items():
+            is_long = in_turns(processes, text, WARM_ROUNDS)[0] > LONG_SECONDS
+            one, many = in_turns(processes, text, LONG_ROUNDS if is_long else 1)
+            gains += [one / many] * is_long
+            times = f"{one * 1000:,.0f} | {many * 1000:,.0f} | {one / many:.2f}"
+            print(f"| `{name}`{' (long)' * is_long} | {times} |", flush=True)
+        mean = f"{statistics.geometric_mean(gains):.2f}" if gains else "none"
+        print(f"geometric mean of the gains of {len(gains)} long statements: {mean}")
+        text = STATEMENTS["like_alike"]
+        whole = text.replace("RETURN", "WITH") + " RETURN n, rand()"
+        for way, long in (("in one piece", whole), ("in parts", text)):
+            latency = processes[1].submit(lookups_beside, long).result()
+            print(f"a lookup beside `like_alike` {way}: {latency}", flush=True)
 
 
 def main() -> None:
@@ -236,7 +256,9 @@ def main() -> None:
             pq.write_table(table, job.file(name))
         del nodes, links
         if arguments.cores:
-            compare_cores(job)
+            in_new_process(load_and_close, job)
+            compare_cores(job, "in process", is_served=False)
+            compare_cores(job, "on a server", is_served=True)
             return
         ours = in_new_process(measure, load_rayft, job)
         report(ours, {} if arguments.without_peer else in_new_process(measure, load_ladybug, job))
