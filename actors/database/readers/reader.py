@@ -107,6 +107,7 @@ class Reader(Keeper):
     ) -> None:
         snapshots = SnapshotStore(disk, read_only=True, keeper=self)
         self.follower = LogFollower(snapshots)
+        self.allowed_bytes = 0  # of memory, as the server has last said
         runtime = replace(runtime, log_query=lambda fields: self._send(messages.Logged(fields)))
         self.parts = reader_exchange(
             runtime,
@@ -473,7 +474,8 @@ class Reader(Keeper):
         self._report_held(now)
         memory, databases = executor.memory, self.follower.replica.databases
         shared_bytes = executor.runtime.process_memory.shared_bytes
-        memory.limit_bytes = int((tick.memory_bytes_max + shared_bytes) / QUERIES_PART)
+        self.allowed_bytes = tick.memory_bytes_max
+        memory.limit_bytes = int((self.allowed_bytes + shared_bytes) / QUERIES_PART)
         in_use = {one.database for one in self._transactions.all() if one.view or one.cursors}
         if len(databases.open) > limits.OPEN_DATABASES_MIN:
             databases.close_idle(now, in_use)

@@ -48,6 +48,9 @@ NICENESS = 3
 # Of strings and lists that were decoded from mapped files. A server keeps more, but every reader
 # would have a copy. A scan of more strings than this takes about half as long again.
 DECODED_BYTES_MAX = 4 * 2**20
+# Of the memory that its server allows a reader, this part may hold copies of the graph's arrays.
+# Without them, each count over a whole graph would build its matrices anew.
+COPIES_PARTS = 3
 # The pause between two acknowledgements of the gateways' requests that have no reply.
 ACKNOWLEDGE_SECONDS = 1.0
 
@@ -129,7 +132,7 @@ class _Process:
 
     def start(self) -> None:
         SPARE_MEMORY.has_room = self._reader.executor.memory.can_spare
-        DECODED.bytes_max = COPIES.bytes_max = DECODED_BYTES_MAX
+        DECODED.bytes_max = DECODED_BYTES_MAX
         self._threads.start()
         self._channels.listen("", 0)
         self._poller.add(self._server, frame_cutter(self._receive), partial(os._exit, 0))
@@ -155,6 +158,7 @@ class _Process:
 
     def _tick(self) -> None:
         self._channels.sweep()
+        COPIES.limit(self._reader.allowed_bytes // COPIES_PARTS)
         self._mailbox.tick_at = self._mailbox.clock() + ACKNOWLEDGE_SECONDS
 
     def _turn(self, run_step: RunStep) -> bool:

@@ -43,6 +43,12 @@ class Copies:
             self._sizes[key] = self._sizes.get(key, 0) + size_bytes
             self._size_bytes += size_bytes
 
+    def limit(self, bytes_max: int) -> None:
+        """Set the limit, and drop the oldest copies that exceed it."""
+        with self._lock:
+            self.bytes_max = bytes_max
+            self._shrink(bytes_max)
+
     def clear(self) -> None:
         """Drop all copies."""
         with self._lock:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import tracemalloc
 from collections import defaultdict
 from copy import copy
+from functools import partial
 from random import Random
+from unittest.mock import Mock
 
 import numpy as np
 import pytest
@@ -13,7 +15,7 @@ from neo4j.time import Date
 
 from rayft.graph.errors import ConflictError
 from rayft.graph.storage.adjacency import buffer, groups, lists, runs
-from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.base.copies import COPIES, Copies
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.schema import ConstraintSpec
 from rayft.graph.storage.store import Root
@@ -131,6 +133,15 @@ def test_joined_creations_equal_their_steps() -> None:
     whole.create_relationship(999, "T0", 0, 1, {"k": 1})
     with pytest.raises(ConflictError, match="node 1 "):
         Modelled(0).root.apply(whole)
+
+
+def test_a_lower_limit_drops_the_oldest_copies() -> None:
+    copies, dropped = Copies(100), []
+    owners = [Mock(drop=partial(dropped.append, number)) for number in range(3)]
+    for owner in owners:
+        copies.add(owner, 30)
+    copies.limit(59)
+    assert (dropped, copies.size_bytes, copies.has_room(60)) == ([0, 1], 30, False)
 
 
 def test_an_old_root_is_converted_within_the_limit_of_the_cache(monkeypatch) -> None:
