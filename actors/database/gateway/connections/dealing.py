@@ -29,6 +29,8 @@ __all__ = ["Dealer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
 # The first process keeps so many clients for itself, so that a small application needs no other.
 KEPT_MIN = 4
+# A login waits so long for the first process, which may have a queue of passwords to check.
+QUESTION_SECONDS_MAX = 20.0
 _NUMBER_BYTES = 8
 _QUESTIONS = "-questions"  # ends the name of the socket for them
 
@@ -39,14 +41,15 @@ def meeting_place(secret: str) -> str:
 
 
 async def ask_first(place: str, question: bytes) -> bytes:
-    """Return the first process's answer; it is empty if that process is gone."""
-    with suppress(OSError):
-        reader, writer = await asyncio.open_unix_connection(place + _QUESTIONS)
-        with closing(writer):
-            if is_same_user(writer.get_extra_info("socket")):
-                writer.write(question)
-                writer.write_eof()
-                return await reader.read()
+    """Return the first process's answer; it is empty if that process is gone, or silent."""
+    with suppress(OSError):  # also the TimeoutError
+        async with asyncio.timeout(QUESTION_SECONDS_MAX):
+            reader, writer = await asyncio.open_unix_connection(place + _QUESTIONS)
+            with closing(writer):
+                if is_same_user(writer.get_extra_info("socket")):
+                    writer.write(question)
+                    writer.write_eof()
+                    return await reader.read()
     return b""
 
 
@@ -55,7 +58,9 @@ async def answer_siblings(place: str, answer: Callable[[bytes], Awaitable[bytes]
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError), closing(writer):
-            if is_same_user(writer.get_extra_info("socket")) and (question := await reader.read()):
+            if not is_same_user(writer.get_extra_info("socket")):
+                return
+            if question := await asyncio.wait_for(reader.read(), QUESTION_SECONDS_MAX):
                 writer.write(await answer(question))
 
     try:

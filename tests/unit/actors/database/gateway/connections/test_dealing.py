@@ -11,6 +11,7 @@ from dataclasses import replace
 import pytest
 
 from rayft.actors.database.gateway.bolt_settings import DEFAULT_BOLT, BoltSettings
+from rayft.actors.database.gateway.connections import dealing
 from rayft.actors.database.gateway.connections.admission import Admission, Visitor
 from rayft.actors.database.gateway.connections.dealing import KEPT_MIN, Sibling, meeting_place
 from rayft.actors.database.gateway.connections.listener import Listener
@@ -122,3 +123,22 @@ def test_the_first_process_goes_on_without_a_sibling_and_takes_it_back() -> None
         await gateway.stop()
 
     asyncio.run(test())
+
+
+def test_a_sibling_gives_up_a_question_that_the_first_process_does_not_answer(monkeypatch):
+    monkeypatch.setattr(dealing, "QUESTION_SECONDS_MAX", 0.05)
+
+    async def main():
+        place, asked = meeting_place(secrets.token_hex()), []
+
+        async def never(question):
+            asked.append(question)
+            await asyncio.Event().wait()
+
+        answering = asyncio.create_task(dealing.answer_siblings(place, never))
+        while not asked:
+            assert await dealing.ask_first(place, b"who?") == b""
+            await asyncio.sleep(0)
+        answering.cancel()
+
+    asyncio.run(asyncio.wait_for(main(), 30))
