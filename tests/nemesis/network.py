@@ -63,7 +63,8 @@ class Network:
         self._bridge = f"rayft{self.subnet}"
         self._hosts: list[int] = []
         self._by_wire: set[tuple[int, int]] = set()
-        _ip("link", "add", self._bridge, "type", "bridge")
+        # Else a bridge takes the hardware address of a cable, and changes it when that is removed.
+        _ip("link", "add", self._bridge, "address", self._card(MACHINE), "type", "bridge")
         _ip("addr", "add", f"{self.address(MACHINE)}/24", "dev", self._bridge)
         _ip("link", "set", self._bridge, "up")
         self._wire = subprocess.Popen(
@@ -93,8 +94,7 @@ class Network:
         self._hosts.append(host)
         # One that is made again keeps its hardware address, as a machine does that was off: else
         # its neighbours would look for the old one for a while.
-        card = f"02:97:00:00:{self.subnet:02x}:{host:02x}"
-        peer = ["peer", "name", "eth0", "address", card, "netns", there]
+        peer = ["peer", "name", "eth0", "address", self._card(host), "netns", there]
         _ip("link", "add", cable, "type", "veth", *peer)
         _ip("link", "set", cable, "master", self._bridge, "up")
         _ip("-n", there, "addr", "add", f"{self.address(host)}/24", "dev", "eth0")
@@ -126,6 +126,9 @@ class Network:
 
     def plug(self, host: int) -> None:
         _ip("link", "set", self._cable(host), "up")
+
+    def _card(self, host: int) -> str:
+        return f"02:97:00:00:{self.subnet:02x}:{host:02x}"
 
     def _cable(self, host: int) -> str:
         """The device at the bridge's end."""
