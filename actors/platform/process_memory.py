@@ -122,7 +122,15 @@ def _malloc_trim() -> Callable[[], object] | None:
 
 def _use_one_arena() -> None:
     library = ctypes.CDLL(None)
-    if hasattr(library, "malloc_trim") and not hasattr(library, "mallctl"):  # that of glibc
+    if hasattr(library, "mallctl"):
+        # jemalloc 5.3 makes its first arena before it reads this option. The arena would return
+        # any 8 MiB of free pages at once, and a large query would spend half its time on faults.
+        value, length = ctypes.c_size_t(), ctypes.c_size_t(ctypes.sizeof(ctypes.c_size_t))
+        read, write = (ctypes.byref(value), ctypes.byref(length)), (ctypes.byref(value), length)
+        library.mallctl(b"opt.oversize_threshold", *read, None, ctypes.c_size_t(0))
+        if value.value:
+            library.mallctl(b"arena.0.oversize_threshold", None, None, *write)
+    elif hasattr(library, "malloc_trim"):  # that of glibc
         library.mallopt(_M_ARENA_MAX, 1)
 
 

@@ -33,6 +33,27 @@ def test_survivors_hold_on_to_little(library) -> None:
     assert float(done.stdout) < 0.2
 
 
+ARRAYS = """
+import resource, runpy, sys
+
+runpy.run_path(sys.argv[1])["RealMemory"]()
+before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
+for _ in range(20):
+    len(b"x" * SIZE)
+faults = resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before
+print(faults * resource.getpagesize() / SIZE)
+""".replace("SIZE", str(16 * 2**20))
+
+
+@pytest.mark.skipif(JEMALLOC_SO is None, reason="this Ray has no jemalloc")
+def test_the_pages_of_a_freed_array_are_used_again() -> None:
+    command = [sys.executable, "-I", "-c", ARRAYS, process_memory.__file__]
+    done = subprocess.run(
+        with_jemalloc(command, JEMALLOC_SO), capture_output=True, timeout=120, check=True
+    )
+    assert float(done.stdout) < 10, "of 20 arrays, so many got new pages"
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has transparent huge pages")
 def test_a_server_gets_no_huge_pages() -> None:
     program = (
