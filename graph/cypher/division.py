@@ -43,6 +43,8 @@ _MERGE_SECONDS, _MERGE_SHARE = 100e-9, 0.25
 # Parts that repeat work must promise to end within this share of the time of one piece. They take
 # longer, since threads wait for the interpreter's lock, and the middle part has no hubs.
 _TIME_SHARE = 0.65
+# Parts that keep fewer cores busy may be slower than one piece, by the work that they repeat.
+_CLEAR_GAIN = 2
 # After dividing has not paid, so many runs are in one piece, and more after each further time.
 _PAUSE_RUNS, _PAUSE_RUNS_MAX = 16, 1_024
 
@@ -226,6 +228,8 @@ class Division:
             self._runs, self._seconds = max(self._runs, 1), 0.0
         elif self._runs and elapsed > self._seconds:
             self._begin_pause()
+        elif not self._runs and seconds < _CLEAR_GAIN * elapsed:
+            self._pause = 1  # so that there is a time in one piece to compare with
         else:
             self._next_pause = _PAUSE_RUNS
 

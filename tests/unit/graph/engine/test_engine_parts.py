@@ -288,6 +288,18 @@ def test_a_first_run_with_many_rows_is_judged_by_one_part(graph, monkeypatch):
     assert _opened(graph, LINEAR + " AS s", 0.5, 1) == [29]
 
 
+@pytest.mark.parametrize(("busy_cores", "second_run"), [(1.5, 0), (8, 29)])
+def test_parts_that_gain_little_are_compared_with_one_piece(
+    graph, monkeypatch, busy_cores, second_run
+):
+    monkeypatch.setattr(division, "_MANY_ROWS", 100)
+    learn = division.Division._learn
+    monkeypatch.setattr(
+        division.Division, "_learn", lambda self, all_, _: learn(self, all_, all_ / busy_cores)
+    )
+    assert _opened(graph, LINEAR, 0.5, 2) == [29, second_run]
+
+
 def test_a_trial_that_takes_too_long_is_not_waited_for(graph):
     class Stalled(ShuffledWorkers):
         def take(self, timeout_seconds):
