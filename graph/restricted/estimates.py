@@ -14,6 +14,7 @@ import numpy as np
 
 from rayft.graph.restricted.view import RestrictedRoot
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import NODE, RELATIONSHIP, IndexInfo
 from rayft.graph.storage.store import Root
@@ -34,9 +35,10 @@ def counts_of(root: GraphReads) -> Root:
     It has ``node_count``, ``relationship_count``, ``label_count``, ``type_count``, ``index_size``
     and ``index_distinct``. An estimate is 0 only if the exact count is.
     """
-    return cast(
-        Root, root if root.restrictions is None else _Estimates(cast("RestrictedRoot", root))
-    )
+    if root.restrictions is None:
+        return cast(Root, root)
+    view = root.base if isinstance(root, Overlay) else root  # one with changes has just refused
+    return cast(Root, _Estimates(cast("RestrictedRoot", view)))
 
 
 class _Estimates:
