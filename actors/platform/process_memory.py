@@ -103,7 +103,7 @@ class RealMemory(MeasuredMemory):
 
     def __init__(self) -> None:
         super().__init__()
-        _use_one_arena()
+        _configure_malloc()
         refuse_huge_pages()
         gc.set_threshold(_YOUNG_OBJECTS_MAX)
         self.empty_bytes, self.shared_bytes = self.resident_bytes(), _shared_bytes()
@@ -120,7 +120,7 @@ def _malloc_trim() -> Callable[[], object] | None:
     return partial(library.malloc_trim, 0) if hasattr(library, "malloc_trim") else None
 
 
-def _use_one_arena() -> None:
+def _configure_malloc() -> None:
     library = ctypes.CDLL(None)
     if hasattr(library, "mallctl"):
         # jemalloc 5.3 makes its first arena before it reads this option. The arena would return
