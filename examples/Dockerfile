@@ -1,7 +1,7 @@
 # An image of the database. In the project's directory:
 #
 #     docker build -f examples/Dockerfile -t rayft:0.5.0 .
-#     docker run -p 7687:7687 -e NEO4J_AUTH=ada/secret -v rayft:/data --shm-size=256m rayft:0.5.0
+#     docker run -p 7687-7689:7687-7689 -e NEO4J_AUTH=ada/secret -v rayft:/data --shm-size=256m rayft:0.5.0
 #
 # Without further arguments one container runs three servers: for trying it out, not for high availability.
 # examples/kubernetes.yaml runs one server in each of three pods.
@@ -17,7 +17,7 @@ RUN pip install --no-cache-dir "/source[s3]" && rm -r /source \
 USER 10001
 WORKDIR /data
 VOLUME /data
-EXPOSE 7687
+EXPOSE 7687-7689
 STOPSIGNAL SIGTERM
 
 ENV RAYFT_DURABILITY_DIRECTORY=/data

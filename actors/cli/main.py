@@ -375,7 +375,8 @@ def _supervise(
 
 def _how_many(plan: LaunchPlan) -> str:
     if len(plan.servers) == 1:
-        return f"server {plan.servers[0].member.server_id} of {len(plan.coordination.members)}"
+        server = f"server {plan.servers[0].member.server_id}"
+        return server if plan.servers[0].joins else f"{server} of {len(plan.coordination.members)}"
     return f"{len(plan.servers)} servers"
 
 

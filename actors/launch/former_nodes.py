@@ -28,7 +28,7 @@ def sign_off_former_nodes(head: str, host: str, port: int) -> None:
     To be called before a node starts there.
 
     Raises:
-        RayftError: the head does not answer.
+        RayftError: the head does not answer, or has another token.
     """
     import grpc
     from ray._private.grpc_utils import init_grpc_channel
@@ -48,6 +48,11 @@ def sign_off_former_nodes(head: str, host: str, port: int) -> None:
                 request = messages.UnregisterNodeRequest(node_id=node.node_id, node_death_info=end)
                 table.UnregisterNode(request, timeout=SECONDS_MAX)
         except grpc.RpcError as error:
+            if error.code() == grpc.StatusCode.UNAUTHENTICATED:
+                raise RayftError(
+                    f"Ray's head at {head} refuses this host's token. Copy ~/.ray/auth_token "
+                    "from the first server's host, and start this one again."
+                ) from error
             reason = f"{error.code().name}: {error.details()}"
             raise RayftError(
                 f"Ray's head at {head} does not answer ({reason}). Check the first server's "

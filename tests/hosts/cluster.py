@@ -18,7 +18,7 @@ __all__ = ["RayCluster"]
 RPC_PORT = 7001
 BOLT_PORT = 7687
 ASK_SECONDS = 180.0
-_CRONTAB = """#!/bin/sh
+CRONTAB = """#!/bin/sh
 if [ "$1" = -l ]; then cat ~/.crontab; else cat > ~/.crontab; fi
 """
 _ASK = """
@@ -44,7 +44,7 @@ class RayCluster:
         for host in rig.hosts:
             script = host.disk / "rayft" / "bin" / "crontab"
             script.parent.mkdir()
-            script.write_text(_CRONTAB)
+            script.write_text(CRONTAB)
             script.chmod(0o755)
         access = ["--ssh-user=root", "--ssh-private-key=/run/rig/key"]
         self.run("memgraph_ha", "config", *access, "--installed")

@@ -37,6 +37,7 @@ __all__ = ["Host", "Rig", "why_not"]
 
 CLIENT = 100  # the number of the host on which clients are
 HOME = "/home/rayft"  # of root, on every host
+USER, USER_ID = "ubuntu", 61000  # of every host; has only the system's programs
 RUN_SECONDS = 600.0
 SLEPT_SECONDS = 86_400
 _TOOLS = {
@@ -79,6 +80,8 @@ PasswordAuthentication no
 MaxStartups 100
 SetEnv {environment}
 Subsystem sftp internal-sftp
+Match User {user}
+  SetEnv {system}
 """
 _SSH = """
 Host *
@@ -380,13 +383,18 @@ class Rig:
         lines = [f"{self.network.address(n)} {name}" for n, name in names.items()]
         (self.common / "hosts").write_text("\n".join(["127.0.0.1 localhost", *lines, ""]))
         users = [f"root:x:0:0:root:{HOME}:/bin/bash"]
+        users.append(f"{USER}:x:{USER_ID}:{USER_ID}::/home/{USER}:/bin/bash")
         users += [u for u in Path("/etc/passwd").read_text().splitlines() if u[:5] != "root:"]
         if not any(user.startswith("sshd:") for user in users):
             users.append("sshd:x:65533:65534::/run/sshd:/usr/sbin/nologin")  # it drops to this one
         (self.common / "passwd").write_text("\n".join(users) + "\n")
         for number, name in names.items():
-            variables = " ".join(f'"{k}={v}"' for k, v in self.environment(number).items())
-            (self.common / f"{name}.sshd").write_text(_SSHD.format(environment=variables))
+            ours, system = (
+                " ".join(f'"{k}={v}"' for k, v in variables.items())
+                for variables in (self.environment(number), _system())
+            )
+            settings = _SSHD.format(environment=ours, user=USER, system=system)
+            (self.common / f"{name}.sshd").write_text(settings)
 
 
 # ``unshare`` ignores all milder signals.

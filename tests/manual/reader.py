@@ -14,7 +14,6 @@ import shlex
 import shutil
 import subprocess
 import sys
-import tomllib
 import urllib.request
 from collections.abc import Callable
 from contextlib import ExitStack, redirect_stderr, redirect_stdout
@@ -26,9 +25,8 @@ from unittest import mock
 import yaml
 
 import rayft
-from rayft.actors.cli.deployment.host_check import schema_problem
 from rayft.actors.cli.main import SUBCOMMANDS
-from tests.cluster.running import ROOT, Cluster, Command, free_ports, frozen
+from tests.cluster.running import Cluster, Command, free_ports, frozen
 from tests.manual.examples import Example
 
 _BUILT_IN = ["neo4j", "system", "PUBLIC", "admin", "architect", "editor", "publisher", "reader"]
@@ -124,7 +122,8 @@ class Reader:
     def start(self, example: Example) -> None:
         """Later blocks go on with the cluster, or with the stand-in for port 7690."""
         if not self.starts_servers:
-            self._check_start(example)
+            command = self._launch(example, f"--port={free_ports(3)}", "--check_only")
+            assert command.wait() == 0 and "all is well" in command.output, command.output
             return
         issuer = f"http://127.0.0.1:{free_ports(1)}"
         own = replace(example, code=example.code.replace("https://login.example.org", issuer))
@@ -132,18 +131,7 @@ class Reader:
         command.wait_for("^ready: ")
         assert command.stop() == 0, command.output
 
-    def _check_start(self, example: Example) -> None:
-        command = self._launch(example, f"--port={free_ports(3)}", "--check_only")
-        assert command.wait() == 0 and "all is well" in command.output, command.output
-
     # ----------------------------------------------------------------- what needs a scene
-
-    def join(self, example: Example) -> None:
-        """``tests/cluster/test_membership.py`` lets such servers join."""
-        port = free_ports(2)
-        members = [[1, "127.0.0.1", port], [4, "127.0.0.1", port + 1]]
-        Path("coordination.json").write_text(json.dumps(members))
-        self._check_start(example)
 
     def restore_a_moment(self, example: Example) -> None:
         self.db.query("CREATE (:Precious)")
@@ -178,53 +166,26 @@ class Reader:
             with urllib.request.urlopen(f"http://{target}/metrics", timeout=60) as answer:
                 assert b"rayft_server_up" in answer.read()
 
-    # ----------------------------------------------------------------- what cannot run whole here
-
-    def check_installation(self, example: Example) -> None:
-        """CI runs the README's command, which begins in the same way."""
-        installation, activation = example.code.splitlines()
-        assert f"\n{installation} && " in (ROOT / "README.md").read_text("utf-8")
-        assert activation == ". .venv/bin/activate"
-
-    def write_cluster_file(self, example: Example) -> None:
-        """``tests/hosts/test_ray_up.py`` runs the further commands, on hosts of its own."""
-        first, *further = example.code.splitlines()
-        shutil.copy(ROOT / "raft.json", "raft.json")
-        hosts = [[number, f"192.0.2.{number}", 7001] for number in (1, 2, 3)]  # are not contacted
-        Path("coordination.json").write_text(json.dumps(hosts))
-        self._line(first)
-        assert schema_problem(Path("cluster.yaml")) == ""
-        commands = [shlex.split(line, comments=True) for line in further]
-        assert commands == [["rayft", "check"], ["ray", "up", "cluster.yaml"]]
-
-    def check_docker(self, example: Example) -> None:
-        """``tests/unit/test_examples.py`` runs the image's entry point."""
-        build, run = map(shlex.split, example.code.splitlines())
-        project = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
-        assert build[build.index("-t") + 1] == run[-1] == f"rayft:{project['version']}"
-        dockerfile = (ROOT / build[build.index("-f") + 1]).read_text("utf-8")
-        assert f"VOLUME {run[run.index('-v') + 1].partition(':')[2]}" in dockerfile
-
 
 WAYS: dict[str, Callable[[Reader, Example], None]] = {
     "": Reader.run,
     "file": Reader.save,
     "background": Reader.run_in_background,
     "start": Reader.start,
-    "join": Reader.join,
     "moment": Reader.restore_a_moment,
     "emptied": Reader.restore_after_a_loss,
     "survivor": Reader.recover,
     "scrape": Reader.scrape,
-    "install": Reader.check_installation,
-    "hosts": Reader.write_cluster_file,
-    "docker": Reader.check_docker,
 }
-# By guide and kind: how many blocks need further libraries or a Ray cluster, and who runs them.
+# By guide and kind: how many blocks need libraries, a Ray cluster or hosts, and who runs them.
 ELSEWHERE = {
     ("ai-tools.md", "library"): (2, "tests/manual/test_integrations.py"),
+    ("containers.md", "docker"): (1, "tests/hosts/test_guides.py"),
     ("containers.md", "variables"): (1, "tests/manual/test_integrations.py"),
     ("graph-data-science.md", "library"): (1, "tests/manual/test_integrations.py"),
+    ("installation.md", "install"): (1, "tests/hosts/test_guides.py"),
+    ("many-hosts.md", "hosts"): (1, "tests/hosts/test_guides.py"),
+    ("membership.md", "join"): (1, "tests/hosts/test_guides.py"),
     ("ray.md", "ray"): (3, "tests/cluster/test_python_programs.py"),
     ("web-service.md", "service"): (2, "tests/manual/test_integrations.py"),
 }

@@ -87,7 +87,6 @@ def _through_the_entrypoint(folder: Path, arguments: list[str]) -> list[str]:
 def test_the_image_starts_servers(
     tmp_path, monkeypatch, flags, address, asks_for_passwords
 ) -> None:
-    """As far as can be said without an engine for containers: its flags make a plan."""
     image = _dockerfile()
     variable, _, data = image["ENV"].partition("=")
     assert image["USER"] == "10001" and image["VOLUME"] == data == "/data"

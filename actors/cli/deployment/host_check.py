@@ -15,7 +15,7 @@ import shlex
 import subprocess
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -152,13 +152,20 @@ def compare_hosts(
     problems: dict[int, list[Problem]] = {}
     if not found:
         return problems
+    if installs:
+        ready = (facts for _, facts in found if facts.rayft)
+        model = next(ready, replace(found[0][1], ray="to come", rayft="to come"))
+        found = [
+            (m, f if f.rayft else replace(f, ray=model.ray, rayft=model.rayft, token=model.token))
+            for m, f in found
+        ]
     first_member, first = found[0]
     clusters = {m.server_id: f.directories.get(f"server_{m.server_id}", "") for m, f in found}
     known = next((c for c in clusters.values() if c), "")
     seen = {member.host for member, _ in found}
     for member, facts in found:
         mine = problems.setdefault(member.server_id, [])
-        if member is not first_member and not (installs and not facts.rayft):
+        if member is not first_member:
             mine += differences(first, facts)
         mine += [
             Problem(f"it cannot reach {place}: {_CLOSED}", fatal=False)

@@ -23,6 +23,8 @@ import hashlib
 import json
 import os
 import shlex
+import shutil
+import socket
 import subprocess
 import sys
 import threading
@@ -101,6 +103,10 @@ class Launch:
             if not local and find is None:
                 raise RayftError(f"{file}: its hosts are machines of a cloud ({provider['type']})")
             workers = provider["worker_ips"] if local or find is None else find(found)
+            common = found.get("setup_commands") or []
+            setup = found.get("worker_setup_commands") or []
+            if setup[: len(common)] != common:  # ``ray up`` has not yet merged them
+                setup = common + setup
             return Launch(
                 head=provider["head_ip"] if local else "",
                 workers=tuple(workers),
@@ -109,10 +115,7 @@ class Launch:
                 # Ray's token is among them from Ray 2.61 on.
                 file_mounts={TOKEN: TOKEN, **(found.get("file_mounts") or {})},
                 rsync_exclude=tuple(found.get("rsync_exclude") or ()),
-                setup=(
-                    *(found.get("initialization_commands") or ()),
-                    *(found.get("worker_setup_commands") or ()),
-                ),
+                setup=(*(found.get("initialization_commands") or ()), *setup),
                 start=tuple(found.get("worker_start_ray_commands") or ()),
             )
         except FileNotFoundError:
@@ -147,9 +150,9 @@ class Shell:
         """
         # What .bashrc sets is often for interactive shells only. They complain without a terminal.
         inner = f"source ~/.bashrc; exec 2>&1; {command}"
-        words = ["ssh", *self.options(), self.place, f"bash -l -i -c {shlex.quote(inner)} 2>&1"]
+        shell = f"bash -l -i -c {shlex.quote(inner)} 2>&1"
         process = subprocess.Popen(  # noqa: S603  # our own argument list, no shell here
-            words,
+            [_program("ssh"), *self.options(), self.place, shell],
             stdin=subprocess.DEVNULL if given is None else subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
@@ -184,7 +187,7 @@ class Shell:
             local, target = local.rstrip("/") + "/", target.rstrip("/") + "/"
         options = ["-a", "--itemize-changes", *(f"--exclude={e}" for e in exclude)]
         remote = f"{self.place}:{target.removeprefix('~/')}"
-        by_ssh = ["rsync", "--rsh", shlex.join(["ssh", *self.options()])]
+        by_ssh = [_program("rsync"), "--rsh", shlex.join(["ssh", *self.options()])]
         done = subprocess.run(  # noqa: S603  # our own argument list, no shell
             [*by_ssh, *options, local, remote],
             stdin=subprocess.DEVNULL,
@@ -214,6 +217,12 @@ class Shell:
 
 
 _NOISE = ("bash: cannot set terminal process group", "bash: no job control in this shell")
+
+
+def _program(name: str) -> str:
+    if not (path := shutil.which(name)):
+        raise HostFailed(f"the command {name} is missing on {socket.gethostname()}: install it")
+    return path
 
 
 def _last_words(lines: Sequence[str]) -> str:

@@ -90,11 +90,17 @@ def test_hosts_as_servers(second: dict[str, Any], said: str) -> None:
     assert [said in str(problem) for problem in found[2]] == ([True] if said else [])
 
 
-def test_what_ray_up_will_install_is_not_missed() -> None:
-    bare = replace(HOST, ray="", rayft="", token="")
-    pairs = [(MEMBERS[0], HOST), (MEMBERS[1], bare)]
-    assert compare_hosts(pairs, installs=True)[2] == []
+BARE = replace(HOST, ray="", rayft="", token="")
+
+
+@pytest.mark.parametrize(("first", "second"), [(HOST, BARE), (BARE, HOST), (BARE, BARE)])
+def test_what_ray_up_will_install_is_not_missed(first: HostFacts, second: HostFacts) -> None:
+    pairs = [(MEMBERS[0], first), (MEMBERS[1], second)]
+    assert compare_hosts(pairs, installs=True) == {1: [], 2: []}
     assert compare_hosts(pairs, installs=False)[2] != []
+    pairs[1] = (MEMBERS[1], replace(second, python="3.99.0"))  # which ray up does not install
+    (problem,) = compare_hosts(pairs, installs=True)[2]
+    assert "it has Python 3.99.0" in problem.text
 
 
 def test_probe_tells_of_this_host() -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 import yaml
+from ray.autoscaler._private.util import prepare_config
 
 from rayft.actors.base.config import Coordination, Member, parse_coordination
 from rayft.actors.cli.deployment.host_check import compare_files, schema_problem
@@ -34,7 +35,9 @@ def test_ray_takes_it(installed: bool, key: str, tmp_path: Path) -> None:
     assert launch.key == key
     assert compare_files(launch, THREE) == []
     found = yaml.safe_load(file.read_text())
-    assert bool(found["setup_commands"]) is not installed
+    assert bool(launch.setup) is not installed
+    file.write_text(json.dumps(prepare_config(found)))  # as ray up leaves it on the head
+    assert Launch.read(file).setup == launch.setup
     (start,) = found["worker_start_ray_commands"]
     assert "\n" not in start  # one command for the shell
 
