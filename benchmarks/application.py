@@ -107,7 +107,7 @@ def processor_lines(results: dict[str, Figures], count: int) -> list[str]:
         "|---|" + "---:|" * len(results),
     ]
     for name in (*shop.READS, *shop.WRITES, MIX):
-        used = [found[name, count].processor_microseconds for found in results.values()]
+        used = [found[name, count].processor_microseconds.values() for found in results.values()]
         cells = [f"{sum(each):,.0f} ({max(each):,.0f})" if each else "" for each in used]
         lines.append(f"| {name} | {' | '.join(cells)} |")
     return lines

@@ -66,13 +66,16 @@ WORK = {
 }
 
 
+Process = tuple[str, int]  # its name and its id
+
+
 class Figure(NamedTuple):
     """What one kind of work gave on one database."""
 
     rate: float  # requests a second
     median_seconds: float
     # For one request, of each of the database's processes; empty unless it was started here.
-    processor_microseconds: list[float]
+    processor_microseconds: dict[Process, float]
 
 
 Figures = dict[tuple[str, int], Figure]  # by work and connections
@@ -134,7 +137,7 @@ async def take_turns(
     firsts = {database: started_at(addresses[0]) for database, addresses in databases.items()}
     for name, count in product(work, options.connections):
         rounds: dict[str, list[Measurement]] = {database: [] for database in databases}
-        used = {database: Counter[int]() for database in databases}
+        used = {database: Counter[Process]() for database in databases}
         for _, (database, addresses) in product(range(options.rounds), databases.items()):
             before = processor_microseconds(firsts[database])
             one = await measure(addresses, count, work[name], options.seconds, managed)
@@ -148,7 +151,7 @@ async def take_turns(
             found[database][name, count] = Figure(
                 statistics.median(one.rate for one in measured),
                 statistics.median(percentile(one.latencies, 50) for one in measured),
-                [each / requests for each in used[database].values()],
+                {process: each / requests for process, each in used[database].items()},
             )
     return found
 
@@ -164,12 +167,12 @@ def started_at(address: str) -> psutil.Process | None:
     return None
 
 
-def processor_microseconds(first: psutil.Process | None) -> Counter[int]:
-    """The processor time that a process and each one below it have used, by process id."""
-    used = Counter[int]()
+def processor_microseconds(first: psutil.Process | None) -> Counter[Process]:
+    """The processor time that a process and each one below it have used."""
+    used = Counter[Process]()
     for process in (first, *first.children(recursive=True)) if first else ():
         with suppress(psutil.NoSuchProcess):
-            used[process.pid] = round(sum(process.cpu_times()[:2]) * 1e6)
+            used[process.name(), process.pid] = round(sum(process.cpu_times()[:2]) * 1e6)
     return used
 
 

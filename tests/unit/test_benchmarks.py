@@ -49,6 +49,7 @@ WITH_SERVERS = {
     "past",
     "readers",
     "retrieval",
+    "roles",
     "snapshot_latency",
     "streaming",
     "tables",
