@@ -206,6 +206,12 @@ def _remove_what_is_left() -> None:
         shutil.rmtree(file.parent, ignore_errors=True)
 
 
+def _as_on_a_terminal() -> None:
+    """A shell's background job ignores SIGINT, and would hand that down."""
+    signal.signal(signal.SIGINT, signal.SIG_DFL)
+    end_with_parent()
+
+
 class Command:
     """A process that was started, and what it has said so far on both its outputs."""
 
@@ -224,7 +230,7 @@ class Command:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             start_new_session=True,
-            preexec_fn=end_with_parent,
+            preexec_fn=_as_on_a_terminal,
             text=True,
             errors="replace",
         )
