@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import chain, repeat
+from operator import is_
 
 from rayft.graph.cypher.expressions.texts import for_each_text, in_case, is_coded
 from rayft.graph.cypher.functions.definition import Function
@@ -66,11 +68,12 @@ class CallNode(Compiled):
         if not vectors:
             return tighten([call(*leading) for _ in range(length)])
         columns = [boxed(vector, length) for vector in vectors]
-        if len(columns) == 1 and not leading and not function.nulls:
+        contexts = map(repeat, leading)
+        if function.nulls or not any(map(is_, chain(*columns), repeat(None))):
+            return tighten(counted(map(call, *contexts, *columns), context))
+        if len(columns) == 1 and not leading:
             values = (None if value is None else call(value) for value in columns[0])
-            return tighten(counted(values, context))
-        rows = zip(*columns, strict=True)
-        if function.nulls:
-            return tighten(counted((call(*leading, *row) for row in rows), context))
-        values = (None if any(v is None for v in row) else call(*leading, *row) for row in rows)
+        else:
+            rows = zip(*columns, strict=True)
+            values = (None if any(map(is_, r, repeat(None))) else call(*leading, *r) for r in rows)
         return tighten(counted(values, context))

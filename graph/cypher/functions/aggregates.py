@@ -40,6 +40,7 @@ from rayft.graph.cypher.functions.libraries import load_libraries
 from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.semantics import group_key, order_key
@@ -158,18 +159,12 @@ class ExtremeAggregate(Aggregate):
 
     def _best_texts(self, groups: IntArray, vector: TextVector) -> tuple[IntArray, Vector]:
         """The distinct groups, and the best string of each. Only distinct strings are compared."""
-        codes, places = distinct_codes(vector.codes)
-        texts = vector.decoded(codes).data.tolist()
-        groups, owners = distinct_codes(groups)
-        if len(groups) == 1:
-            return groups, Vector.objects([(max if self.greatest else min)(texts)], Kind.STRING)
-        order = np.array(
-            sorted(range(len(texts)), key=texts.__getitem__, reverse=not self.greatest)
-        )
-        ranks, best = np.empty_like(order), np.zeros(len(groups), dtype=np.int64)
-        ranks[order] = np.arange(len(order))
-        np.maximum.at(best, owners, ranks.take(places))
-        return groups, vector.decoded(codes[order[best]])
+        width = int(vector.codes.max()) + 1
+        groups, codes = np.divmod(distinct(groups * width + vector.codes), width)
+        firsts = np.flatnonzero(np.diff(groups, prepend=-1))
+        best = np.maximum if self.greatest else np.minimum
+        texts = best.reduceat(vector.decoded(codes).data, firsts)
+        return groups.take(firsts), Vector(Kind.STRING, texts)
 
     def _update_typed(
         self, state: ExtremeState, groups: IntArray, group_count: int, data: npt.NDArray[Any]

@@ -132,6 +132,23 @@ def _exact(function: Callable[[FloatArray], npt.NDArray[Any]], kind: Kind) -> Ve
     return vector
 
 
+def _each(function: Callable[[float], float]) -> VectorImplementation:
+    """A function of C's library over a column, unless it refuses one of the numbers."""
+
+    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        column = arguments[0]
+        if len(column) != length or column.kind not in (Kind.INT, Kind.FLOAT):
+            return None
+        numbers = np.where(column.null_mask(), 1.0, column.data).tolist()
+        try:
+            results = np.fromiter(map(function, numbers), np.float64, length)
+        except (ValueError, OverflowError):
+            return None
+        return Vector(Kind.FLOAT, results, column.valid)
+
+    return vector
+
+
 def _signs(data: FloatArray) -> npt.NDArray[Any]:
     return (data > 0).astype(np.int64) - (data < 0)
 
@@ -230,11 +247,11 @@ def _logarithm(name: str, function: Callable[[float], float]) -> Callable[[Any],
     return logarithm
 
 
-FAMILY.add("log ln", 1)(_logarithm("log", math.log))
-FAMILY.add("log10", 1)(_logarithm("log10", math.log10))
+FAMILY.add("log ln", 1, vector=_each(math.log))(_logarithm("log", math.log))
+FAMILY.add("log10", 1, vector=_each(math.log10))(_logarithm("log10", math.log10))
 
 
-@FAMILY.add("exp", 1)
+@FAMILY.add("exp", 1, vector=_each(math.exp))
 def exp(value: Any) -> float:
     number = float(expect_number("exp", value))
     try:
@@ -302,7 +319,7 @@ def _unary(name: str, function: Callable[[float], float]) -> Callable[[Any], flo
 
 
 for _name, _function in _UNARY.items():
-    FAMILY.add(_name, 1)(_unary(_name, _function))
+    FAMILY.add(_name, 1, vector=_each(_function))(_unary(_name, _function))
 
 
 @FAMILY.add("atan2", 2)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import unicodedata
 from collections.abc import Callable, Sequence
+from operator import itemgetter
 from typing import Any
 
 from rayft.graph.cypher.functions.definition import (
@@ -18,7 +19,7 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
 from rayft.graph.errors import too_large
-from rayft.graph.values.references import tighten
+from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.regex_matching import compile_pattern
 from rayft.graph.values.vector import Kind, Vector
 
@@ -232,7 +233,20 @@ def _not_negative(name: str, what: str, value: Any) -> int:
     return number
 
 
-@FAMILY.add("substring", 2, 3)
+def _sliced(part: Callable[..., slice]) -> VectorImplementation:
+    """Vectorize a function that gives a part of a string, for constants that are positive or 0."""
+
+    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        texts, *others = arguments
+        numbers = [boxed(each)[0] if len(each) == 1 else None for each in others]
+        if not all(type(number) is int and number >= 0 for number in numbers):
+            return None
+        return _each(itemgetter(part(*numbers)))(context, [texts], length)
+
+    return vector
+
+
+@FAMILY.add("substring", 2, 3, vector=_sliced(lambda at, length=2**63: slice(at, at + length)))
 def substring(value: Any, start: Any, length: Any = 2**63) -> str:
     """A start or length without its fraction, as for left and right: JavaScript sends floats."""
     text = expect_string("substring", value)
@@ -240,12 +254,12 @@ def substring(value: Any, start: Any, length: Any = 2**63) -> str:
     return text[first : first + _not_negative("substring", "length", length)]
 
 
-@FAMILY.add("left", 2)
+@FAMILY.add("left", 2, vector=_sliced(slice))
 def left(value: Any, length: Any) -> str:
     return expect_string("left", value)[: _not_negative("left", "length", length)]
 
 
-@FAMILY.add("right", 2)
+@FAMILY.add("right", 2, vector=_sliced(lambda length: slice(-length, None if length else 0)))
 def right(value: Any, length: Any) -> str:
     text = expect_string("right", value)
     return text[max(0, len(text) - _not_negative("right", "length", length)) :]

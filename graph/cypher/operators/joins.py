@@ -2,26 +2,18 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import Any
 
-import numpy as np
-
-from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick, slices
+from rayft.graph.cypher.operators.base import Execution, Operator, concat_chunks, pick
+from rayft.graph.cypher.operators.join_table import JoinTable
 from rayft.graph.cypher.operators.scans import cross
 from rayft.graph.cypher.operators.writes.statement_writer import consume
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.storage.overlay import Overlay
-from rayft.graph.values.references import boxed
-from rayft.graph.values.semantics import equals, group_key
-from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+from rayft.graph.values.vector import Chunk
 
 __all__ = ["CartesianOperator", "HashJoinOperator", "UnionOperator"]
-
-# An entry of the join table: a dict slot, a list and its members.
-_ENTRY_BYTES = 120
 
 
 @dataclass(slots=True)
@@ -31,7 +23,7 @@ class _Held:
     rows: Chunk | None
     size_bytes: int
     writes: int  # the steps that the statement had applied when they were read
-    table: dict[Any, list[int]] | None = None
+    table: JoinTable | None = None
 
 
 def _hold(right: Operator, execution: Execution) -> _Held:
@@ -114,66 +106,16 @@ class HashJoinOperator(Operator):
             if held.rows is None:
                 break
             if held.table is None:
-                execution.budget.charge(held.rows.length * _ENTRY_BYTES)
-                held.size_bytes += held.rows.length * _ENTRY_BYTES
-                held.table = self._table(held.rows, execution)
-            yield from self._matches(chunk, held.rows, held.table, execution)
+                keys = [key.evaluate(held.rows, execution.context) for key in self.right_keys]
+                execution.budget.charge(size_bytes := JoinTable.size_bytes(keys))
+                held.size_bytes += size_bytes
+                held.table = JoinTable(keys)
+            keys = [key.evaluate(chunk, execution.context) for key in self.left_keys]
+            for left, right in held.table.matches(keys, execution.chunk_rows):
+                execution.budget.check()
+                added = {name: vector.take(right) for name, vector in held.rows.columns.items()}
+                yield pick(chunk, left, added)
         execution.budget.release(0 if held is None else held.size_bytes)
-
-    def _table(self, held: Chunk, execution: Execution) -> dict[Any, list[int]]:
-        table: dict[Any, list[int]] = defaultdict(list)
-        for row, key in enumerate(_keys(self.right_keys, held, execution)):
-            if key is not None:
-                table[key].append(row)
-        return dict(table)
-
-    def _matches(
-        self, chunk: Chunk, held: Chunk, table: dict[Any, list[int]], execution: Execution
-    ) -> Iterator[Chunk]:
-        left: list[int] = []
-        right: list[int] = []
-        for row, key in enumerate(_keys(self.left_keys, chunk, execution)):
-            if key is None:
-                continue
-            places = table.get(key)
-            if places is not None:
-                if len(places) == 1:
-                    left.append(row)
-                    right.append(places[0])
-                else:
-                    left.extend([row] * len(places))
-                    right.extend(places)
-            if len(left) >= execution.chunk_rows:
-                yield from self._rows(chunk, held, left, right, execution)
-                left, right = [], []
-        if left:
-            yield from self._rows(chunk, held, left, right, execution)
-
-    def _rows(
-        self, chunk: Chunk, held: Chunk, left: list[int], right: list[int], execution: Execution
-    ) -> Iterator[Chunk]:
-        places: IntArray = np.array(right, dtype=np.int64)
-        added = {name: vector.take(places) for name, vector in held.columns.items()}
-        found = pick(chunk, np.array(left, dtype=np.int64), added)
-        yield from slices(found, execution.chunk_rows)
-
-
-def _keys(keys: tuple[Compiled, ...], chunk: Chunk, execution: Execution) -> list[Any]:
-    """A hashable key for each row; ``None`` where it can equal nothing.
-
-    Keys are equal exactly where Cypher's ``=`` is true: ``group_key`` agrees with it on values
-    that equal themselves, and values that do not (null, NaN, lists with nulls) get no key.
-    """
-    columns = [_key_column(key.evaluate(chunk, execution.context)) for key in keys]
-    if len(columns) == 1:
-        return columns[0]
-    return [None if None in row else row for row in zip(*columns, strict=True)]
-
-
-def _key_column(vector: Vector) -> list[Any]:
-    if vector.kind is Kind.STRING:
-        return vector.to_list()
-    return [group_key(v) if equals(v, v) is True else None for v in boxed(vector)]
 
 
 class UnionOperator(Operator):

@@ -4,12 +4,14 @@ import math
 
 import pytest
 from expression_support import column, context, evaluate, expression, same
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from rayft.graph.cypher.expressions.comparison import SCALAR_COMPARISONS
 from rayft.graph.cypher.expressions.expressions import Scope, compile_expression
 from rayft.graph.cypher.expressions.lambdas import OncePerRow
+from rayft.graph.cypher.functions import numeric, strings
+from rayft.graph.cypher.operators.join_table import JoinTable
 from rayft.graph.cypher.runtime.evaluation import ROW_COLUMN, Compiled
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS
 from rayft.graph.errors import GraphError
@@ -208,3 +210,44 @@ def test_what_uses_no_element_is_computed_once_for_each_row():
     node = OncePerRow(Counted(), frozenset({"a"}))
     assert boxed(node.evaluate(Chunk(columns, 6), context())) == [7, 7, 7, 8, 9, 9]
     assert asked == [3]
+
+
+def same_as_each_row(name, values, constants=()):
+    scalar = (numeric.FAMILY.functions | strings.FAMILY.functions)[name].implementation
+    naive = outcome(lambda: [None if v is None else scalar(v, *constants) for v in values])
+    text = f"{name}({', '.join(['a', *map(str, constants)])})"
+    found = outcome(lambda: evaluate(text, {"a": column(values)}))
+    assert same(found, naive), (found, naive)
+
+
+@pytest.mark.parametrize("name", ["log", "log10", "exp", "sin", "asin", "cot", "cosh", "sinh"])
+@given(columns(1, ("int", "small", "float")))
+def test_functions_of_numbers(name, found):
+    same_as_each_row(name, found[0])
+
+
+@pytest.mark.parametrize("number", [0, 1, 3, 9, 2**63 - 1, -1, 1.5])
+def test_parts_of_strings(number):
+    texts = ["", "a", "größer", None, "🙂🙂"]
+    for name in ("left", "right", "substring"):
+        same_as_each_row(name, texts, [number])
+    for constants in ([1, number], [number, 2], [number, number]):
+        same_as_each_row("substring", texts, constants)
+
+
+@given(st.integers(1, 2).flatmap(lambda keys: st.tuples(columns(keys), columns(keys))))
+@example(([[1.0, 2.0**53, 2.0**63, -0.0, 0.5, None]], [[0, 2**53 + 1, 1, None, 2**63 - 1, 1]]))
+@example(([[True, "1", 1, 1.0, NodeRef(1)]], [[1, 1]]))
+@example(([[1, NodeRef(1), None]], [[NodeRef(0), NodeRef(1), None]]))
+def test_a_join_finds_the_rows_that_are_equal(sides):
+    left, right = (list(zip(*side, strict=True)) for side in sides)
+    naive = [
+        (one, other)
+        for one, asked in enumerate(left)
+        for other, held in enumerate(right)
+        if all(map(equals, asked, held))
+    ]
+    table = JoinTable(list(map(column, sides[1])))
+    pieces = list(table.matches(list(map(column, sides[0])), 3))
+    assert [pair for piece in pieces for pair in zip(*piece, strict=True)] == naive
+    assert all(0 < len(rows) <= 3 for rows, _ in pieces)

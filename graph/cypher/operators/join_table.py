@@ -1,0 +1,115 @@
+"""The table of a join: finds the rows that have a key, for many keys at once.
+
+Each distinct key has a code, and the rows are sorted by it. One column of integers, nodes or
+relationships is coded by NumPy. Other keys are coded by a dictionary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import count, repeat
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.storage.base.distinct import numbered
+from rayft.graph.storage.base.layers import SLICE_KEYS
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.semantics import equals, group_key
+from rayft.graph.values.vector import IntArray, Kind, Vector
+
+__all__ = ["JoinTable"]
+
+_INTEGER_KINDS = {Kind.INT: int, Kind.NODE: NodeRef, Kind.RELATIONSHIP: RelationshipRef}
+# What a row takes in the arrays, and with its key in a dictionary.
+_ARRAY_BYTES, _ENTRY_BYTES = 40, 120
+_NO_CODE = -1
+
+
+class JoinTable:
+    """Rows by their keys, which are equal exactly where Cypher's ``=`` is true."""
+
+    __slots__ = ("_codes", "_counts", "_integers", "_rows", "_starts")
+
+    def __init__(self, keys: Sequence[Vector]) -> None:
+        self._integers: Vector | None = None  # the distinct keys, ascending
+        self._codes: dict[Any, int] = {None: _NO_CODE}
+        if _are_integers(keys):
+            rows = np.flatnonzero(~keys[0].null_mask())
+            integers, codes = numbered(keys[0].data.take(rows))
+            self._integers = Vector(keys[0].kind, integers)
+        else:
+            codes = _mapped(self._codes.setdefault, _hashable(keys), count())  # each first row
+            rows = np.flatnonzero(codes != _NO_CODE)
+            codes = codes.take(rows)
+        self._rows = rows.take(np.argsort(codes, kind="stable"))
+        self._counts = np.append(np.bincount(codes), 0)  # the last is that of ``_NO_CODE``
+        self._starts = self._counts.cumsum() - self._counts
+
+    @staticmethod
+    def size_bytes(keys: Sequence[Vector]) -> int:
+        """What the table of these keys takes."""
+        return len(keys[0]) * (_ARRAY_BYTES if _are_integers(keys) else _ENTRY_BYTES)
+
+    def matches(self, keys: Sequence[Vector], most: int) -> Iterator[tuple[IntArray, IntArray]]:
+        """The rows of ``keys`` and of the table that are equal, in order, ``most`` at a time."""
+        if self._integers is None:
+            codes = _mapped(self._codes.get, _hashable(keys), repeat(_NO_CODE))
+        else:
+            codes = _places(self._integers, keys[0])
+        counts = self._counts.take(codes)
+        ends = counts.cumsum()
+        shifts, total = self._starts.take(codes) + counts - ends, int(counts.sum())
+        for start in range(0, total, most):
+            pairs = np.arange(start, min(start + most, total))
+            asking = ends.searchsorted(pairs, "right")
+            yield asking, self._rows.take(pairs + shifts.take(asking))
+
+
+def _mapped(code: Callable[[Any, int], int], keys: list[Any], defaults: Iterator[int]) -> IntArray:
+    """The code of each key. Other threads run between two slices."""
+    found, codes = np.empty(len(keys), np.int64), map(code, keys, defaults)
+    for start in range(0, len(keys), SLICE_KEYS):
+        some = found[start : start + SLICE_KEYS]
+        some[:] = np.fromiter(codes, np.int64, len(some))
+    return found
+
+
+def _are_integers(keys: Sequence[Vector]) -> bool:
+    return len(keys) == 1 and keys[0].kind in _INTEGER_KINDS
+
+
+def _places(integers: Vector, keys: Vector) -> IntArray:
+    """The place of each key among ascending integers or entities; ``_NO_CODE`` if it has none."""
+    if keys.kind is not integers.kind:
+        keys = tighten([_as_kind(value, integers.kind) for value in boxed(keys)])
+    if keys.kind is not integers.kind or not len(integers):
+        return np.full(len(keys), _NO_CODE)
+    places = integers.data.searchsorted(keys.data)
+    is_there = integers.data.take(places, mode="clip") == keys.data
+    return np.where(is_there & ~keys.null_mask(), places, _NO_CODE)
+
+
+def _as_kind(value: Any, kind: Kind) -> Any:
+    """The value of that kind which equals this one, as 1 does 1.0; None if there is none."""
+    if type(value) is float and value.is_integer() and -(2**63) <= value < 2**63:
+        value = int(value)
+    return value if type(value) is _INTEGER_KINDS[kind] else None
+
+
+def _hashable(keys: Sequence[Vector]) -> list[Any]:
+    """A hashable key for each row; ``None`` where it can equal nothing.
+
+    ``group_key`` agrees with ``=`` on values that equal themselves. Values that do not (null, NaN,
+    lists with nulls) get no key.
+    """
+    columns = list(map(_hashable_column, keys))
+    if len(columns) == 1:
+        return columns[0]
+    return [None if None in row else row for row in zip(*columns, strict=True)]
+
+
+def _hashable_column(vector: Vector) -> list[Any]:
+    if vector.kind in (Kind.STRING, Kind.INT):
+        return vector.to_list()
+    return [group_key(v) if equals(v, v) is True else None for v in boxed(vector)]
