@@ -31,6 +31,7 @@ import numpy.typing as npt
 from rayft.graph.errors import CorruptionError, LimitError, write_set_too_large
 from rayft.graph.limits import OPERATION_ROWS_MAX, WRITE_SET_BYTES_MAX, WRITE_SET_OPERATIONS_MAX
 from rayft.graph.storage.base.value_codec import read_value, write_value
+from rayft.graph.storage.cells.temporal_cells import decoded_cells, encoded_cells
 from rayft.graph.storage.entity_changes import (
     ENTITY_CHANGES,
     LabelAdded,
@@ -315,8 +316,11 @@ def write_vector(out: bytearray, vector: Vector) -> None:
         return
     if kind is Kind.OBJECT:
         out += _VECTOR.pack(kind, 0)
-        for value in vector.data.tolist():
-            write_value(out, value)
+        if encoded := encoded_cells(vector):
+            out += encoded
+        else:
+            for value in vector.data.tolist():
+                write_value(out, value)
         return
     nulls = vector.valid is not None and not vector.valid.all()
     out += _VECTOR.pack(kind, _HAS_NULLS if nulls else 0)
@@ -624,6 +628,9 @@ class ByteReader:
         """Read a property column of ``rows`` rows."""
         tag, flags = self.u8(), self.u8()
         if tag == Kind.OBJECT:
+            if found := decoded_cells(self.data, self.position, rows):
+                self.take(found[1] - self.position)
+                return found[0]
             values = []
             view = self.data
             for _ in range(rows):

@@ -15,7 +15,7 @@ row leaves the engine. Vectors are immutable once made: never write into ``data`
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
 from typing import Any
@@ -127,12 +127,13 @@ class Vector:
     def objects(values: Sequence[Any], kind: Kind = Kind.OBJECT) -> Vector:
         """An OBJECT (or STRING) vector of any Python values, lists and dicts included."""
         data = np.empty(len(values), dtype=object)
-        boxed = kind is not Kind.STRING and _has_sequences(values)
-        plain = _boxed(values) if boxed else values
         # In pieces, because the interpreter lock is held for each: a heartbeat may be due.
         for start in range(0, len(values), _OBJECTS_AT_ONCE):
-            stop = start + _OBJECTS_AT_ONCE
-            data[start:stop] = plain[start:stop]
+            some = values[start : start + _OBJECTS_AT_ONCE]
+            # An assignment would ask each value whether it is an array, which takes dates 6 µs.
+            if kind is not Kind.STRING and not isinstance(some, np.ndarray):
+                some = np.fromiter(some, object, len(some))  # type: ignore[assignment]
+            data[start : start + len(some)] = some
         return Vector(kind, data)
 
     @staticmethod
@@ -205,18 +206,6 @@ _KIND_OF_TYPE: dict[type, Kind] = {
     str: Kind.STRING,
 }
 _EMPTY_BOOL: BoolArray = np.zeros(0, dtype=np.bool_)
-
-
-def _has_sequences(values: Iterable[Any]) -> bool:
-    return any(isinstance(v, (list, tuple, dict, np.ndarray)) for v in values)
-
-
-def _boxed(values: Sequence[Any]) -> npt.NDArray[Any]:
-    """NumPy would unpack a list of lists into two dimensions; box each element by hand."""
-    boxed = np.empty(len(values), dtype=object)
-    for row, value in enumerate(values):
-        boxed[row] = value
-    return boxed
 
 
 @dataclass(slots=True)

@@ -178,7 +178,11 @@ class _LargeMap(mmap.mmap):
     def __del__(self) -> None:
         # ``threading`` takes locks, which the code that a finalizer interrupts may hold.
         with suppress(RuntimeError):  # without another thread, this one closes it
-            _thread.start_new_thread(self.close, ())
+            _thread.start_new_thread(self._close, ())
+
+    def _close(self) -> None:
+        with suppress(BufferError):  # views in the same cycle of garbage; the last one closes it
+            self.close()
 
 
 class _Mapping:

@@ -10,12 +10,12 @@ from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from functools import cache, partial
 from itertools import accumulate
-from typing import Any, Final
+from typing import Any
 
 from neo4j.time import Duration
 
 from rayft.actors.tools.data_frames.extras import needed
-from rayft.actors.tools.data_frames.typed_cells import TypedCells, arrow_vector
+from rayft.actors.tools.data_frames.typed_cells import NANOS, TypedCells, arrow_vector
 from rayft.graph.cypher.functions.temporal_parse import parse_zone
 from rayft.graph.values.temporal.values import (
     UNIX_EPOCH_ORDINAL,
@@ -25,8 +25,6 @@ from rayft.graph.values.temporal.values import (
 from rayft.graph.values.temporal.wide_dates import date_of_ordinal
 
 __all__ = ["array_cells", "array_values", "decimal_value", "durations", "moments"]
-
-_NANOS: Final = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 
 Counts = Iterable[int | None]
 
@@ -103,7 +101,7 @@ def decimal_value(number: Decimal) -> int | float:
 
 
 def _of_nanos(convert: Callable[[int], Any], counts: Counts, unit: str) -> list[Any]:
-    factor = _NANOS[unit]
+    factor = NANOS[unit]
     return _each(lambda count: convert(count * factor), counts)
 
 

@@ -1,4 +1,4 @@
-"""Columns of numbers, Booleans or text that go from a frame's buffers to a ``Vector`` at once.
+"""Columns of numbers, Booleans, text or dates that go from a frame's buffers to a ``Vector``.
 
 A column of any other type gives a list with a Python value for each cell (``arrow_values.py``).
 """
@@ -11,10 +11,14 @@ from typing import Any
 import numpy as np
 
 from rayft.actors.tools.data_frames.extras import needed
+from rayft.graph.values.temporal.values import NANOS_PER_DAY, UTC
+from rayft.graph.values.temporal.vector import DAY, TICKS, TemporalType, TemporalVector
+from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.vector import BoolArray, Kind, Vector
 
-__all__ = ["TypedCells", "arrow_vector", "pandas_vector"]
+__all__ = ["NANOS", "TypedCells", "arrow_vector", "pandas_vector"]
 
+NANOS = {"D": NANOS_PER_DAY, "s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}  # by unit
 _KINDS = {"b": Kind.BOOL, "i": Kind.INT, "u": Kind.INT, "f": Kind.FLOAT}
 _ARROW_TEXTS = ("string", "large_string", "string_view")
 _ARROW_NUMBERS = {
@@ -58,6 +62,8 @@ def arrow_vector(array: Any) -> Vector | None:
         return None
     if name in _ARROW_TEXTS:
         return Vector.objects(_texts(array), Kind.STRING)
+    if name.startswith(("timestamp", "date32")):
+        return _arrow_moments(array)
     if name != "bool" and name not in _ARROW_NUMBERS:
         return None
     # From the buffers, because Arrow's own conversions to NumPy import pandas.
@@ -68,6 +74,28 @@ def arrow_vector(array: Any) -> Vector | None:
     else:
         values = np.frombuffer(data, _ARROW_NUMBERS[name], rows.stop)[rows]
     return _of_numbers(values, _bits(validity, rows) if array.null_count else None)
+
+
+def _arrow_moments(array: Any) -> Vector | None:
+    validity, data = array.buffers()
+    rows = slice(array.offset, array.offset + len(array))
+    counts = np.frombuffer(data, f"i{array.type.bit_width // 8}", rows.stop)[rows]
+    unit, zone = getattr(array.type, "unit", "D"), getattr(array.type, "tz", None)
+    return _of_moments(counts, unit, zone, _bits(validity, rows) if array.null_count else None)
+
+
+def _of_moments(counts: Any, unit: str, zone: str | None, valid: BoolArray | None) -> Vector | None:
+    """Counts of ``unit`` since 1970 as dates, or as date-times that are local or in UTC."""
+    if zone not in (None, "UTC"):
+        return None
+    counts = counts if valid is None else counts * valid
+    cells = np.zeros((len(counts), 4), dtype=np.int64)
+    cells[:, DAY], rest = np.divmod(counts.astype(np.int64), NANOS_PER_DAY // NANOS[unit])
+    cells[:, TICKS] = rest * NANOS[unit]
+    kind = TemporalType.ZONED_DATETIME if zone else TemporalType.LOCAL_DATETIME
+    kind = TemporalType.DATE if unit == "D" else kind
+    vector = TemporalVector(kind, cells, valid, (UTC if zone else None,))
+    return vector if is_ordinary(vector) else None
 
 
 def _texts(array: Any) -> list[str | None]:
@@ -102,6 +130,9 @@ def pandas_vector(series: Any) -> Vector | None:
     dtype = series.dtype
     if getattr(dtype, "storage", "") == "pyarrow" and dtype.kind in "OU":
         return arrow_vector(series.array.__arrow_array__())
+    if dtype.kind == "M" and hasattr(array := series.array, "asi8"):
+        zone = None if array.tz is None else str(array.tz)
+        return _of_moments(array.asi8, array.unit, zone, ~array.isna())
     numbers = dtype if isinstance(dtype, np.dtype) else getattr(dtype, "numpy_dtype", None)
     if numbers is None or numbers.kind not in _KINDS or numbers.itemsize > 8 or not len(series):
         return None

@@ -84,9 +84,10 @@ class Existing:
             integers, places = _distinct_integers(keys.values)
             wanted = Vector(Kind.INT, integers)
         else:
-            numbers = dict(zip(dict.fromkeys(keys.values), count()))
-            places = np.fromiter(map(numbers.__getitem__, keys.values), np.int64, len(keys.values))
-            wanted = Vector.objects(list(numbers), Kind.STRING)
+            firsts: dict[str, int] = {}  # the first row of each key
+            rows = np.fromiter(map(firsts.setdefault, keys.values, count()), np.int64)
+            places = (np.cumsum(rows == np.arange(len(rows))) - 1).take(rows)
+            wanted = Vector.objects(list(firsts), Kind.STRING)
         ids, start = np.empty(len(wanted), np.int64), 0
         while start < len(wanted):
             some = wanted.slice(start, start + _KEYS_A_CALL[wanted.kind])

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import islice
-from typing import Any
+from typing import Any, cast
 
 import numpy as np
 import numpy.typing as npt
@@ -44,7 +44,8 @@ from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.semantics import group_key, order_key
-from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
+from rayft.graph.values.temporal.vector import TemporalVector, pack
+from rayft.graph.values.temporal.vector_fields import cell_operands, is_ordinary, order_keys
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
 from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
 
@@ -111,19 +112,25 @@ class CountAggregate(Aggregate):
         return len(values)
 
 
+# The group of each of some dates or times. So many such pieces are kept at most.
+_Cells = tuple[IntArray, TemporalVector]
+_PIECES_MAX = 256
+
+
 class ExtremeAggregate(Aggregate):
     """``min`` and ``max`` in the total order of values; NaN is the greatest number."""
 
     class ExtremeState(AggregateState):
         """The state of ``min`` or ``max``: each group's best value, in arrays if of one type."""
 
-        __slots__ = ("best", "keys", "kind", "seen", "values")
+        __slots__ = ("best", "cells", "keys", "kind", "seen", "values")
 
         def __init__(self, budget: Budget | None) -> None:
             super().__init__(budget)
             self.kind: Kind | None = None
             self.best: npt.NDArray[Any] = np.zeros(0)
             self.seen: npt.NDArray[np.bool_] = np.zeros(0, dtype=np.bool_)
+            self.cells: list[_Cells] = []  # candidates, while ``kind`` is None
             self.values: list[Any] = []
             self.keys: list[Any] = []
 
@@ -140,11 +147,14 @@ class ExtremeAggregate(Aggregate):
         groups, vector = present(groups, arguments[0])
         if not len(groups):
             return
+        if state.kind is None and self._keep_cells(state, groups, group_count, vector):
+            return
+        if state.cells:
+            owners, best = self._best_cells(state.cells)
+            state.kind, state.cells = Kind.OBJECT, []
+            self._update_values(state, owners, group_count, boxed(best))
         if cells := cell_operands(vector):  # only the best of each group becomes an object
-            keys = [~key if self.greatest else key for key in order_keys(cells[0])]
-            order = np.lexsort([*keys[::-1], groups])
-            rows = order[np.diff(groups[order], prepend=-1) != 0]
-            groups, vector = groups[rows], vector.take(rows)
+            groups, vector = self._best_cells([(groups, cells[0])])
         elif isinstance(vector, TextVector) and len(vector) >= CODED_ROWS_MIN:
             groups, vector = self._best_texts(groups, vector)
         if state.kind is None:
@@ -156,6 +166,35 @@ class ExtremeAggregate(Aggregate):
             self._update_values(state, groups, group_count, boxed(vector))
         else:
             self._update_typed(state, groups, group_count, vector.data)
+
+    def _keep_cells(
+        self, state: ExtremeState, groups: IntArray, group_count: int, vector: Vector
+    ) -> bool:
+        """Keep dates or times as cells, while all values are of their type. Few come as objects."""
+        kept = state.cells
+        cells = pack(boxed(vector)) if kept and not isinstance(vector, TemporalVector) else vector
+        if not isinstance(cells, TemporalVector) or not is_ordinary(cells):
+            return False
+        if kept and kept[0][1].type is not cells.type:
+            return False
+        kept.append((groups, cells))
+        if sum([len(some) for some, _ in kept]) > 2 * group_count or len(kept) > _PIECES_MAX:
+            state.cells = [self._best_cells(kept)]
+        return True
+
+    def _best_cells(self, pieces: list[_Cells]) -> _Cells:
+        """The distinct groups of some pieces, and the best value of each."""
+        groups = np.concatenate([some for some, _ in pieces])
+        cells = cast(TemporalVector, Vector.concat([some for _, some in pieces]))
+        rows = np.arange(len(groups))
+        owners = distinct_codes(groups)[1]
+        for key in [*order_keys(cells), ~rows if self.greatest else rows]:  # the first of equals
+            keys = ~key.take(rows) if self.greatest else key.take(rows)
+            least = np.full(owners.max() + 1, np.iinfo(np.int64).max)
+            np.minimum.at(least, owners, keys)
+            is_best = keys == least.take(owners)
+            rows, owners = rows[is_best], owners[is_best]
+        return groups.take(rows), cells.take(rows)
 
     def _best_texts(self, groups: IntArray, vector: TextVector) -> tuple[IntArray, Vector]:
         """The distinct groups, and the best string of each. Only distinct strings are compared."""
@@ -217,6 +256,11 @@ class ExtremeAggregate(Aggregate):
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, self.ExtremeState)
+        if state.cells:
+            groups, cells = self._best_cells(state.cells)
+            rows, seen = np.zeros(group_count, np.int64), np.zeros(group_count, np.bool_)
+            rows[groups], seen[groups] = np.arange(len(groups)), True
+            return TemporalVector(cells.type, cells.cells[rows], seen, cells.zones)
         if state.kind is None:
             return Vector.nulls(Kind.OBJECT, group_count)
         if state.kind is Kind.OBJECT:

@@ -6,6 +6,7 @@ from __future__ import annotations
 import decimal
 import math
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 import numpy as np
@@ -21,6 +22,7 @@ from rayft.graph.cypher.functions.definition import (
 )
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.value_arithmetic import check_int
+from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["FAMILY"]
@@ -182,6 +184,7 @@ _MODES = {
     "HALF_EVEN": decimal.ROUND_HALF_EVEN,
 }
 PRECISION_MAX = 400  # beyond it no digit of a double is left to round
+_DIGITS_KEPT = 15  # a decimal with so many digits comes back from its float
 
 
 def _rounded(numbers: Any) -> Any:
@@ -190,7 +193,22 @@ def _rounded(numbers: Any) -> Any:
 
 
 def _round_vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    return _exact(_rounded, Kind.FLOAT)(context, arguments, length) if len(arguments) == 1 else None
+    if len(arguments) == 1:
+        return _exact(_rounded, Kind.FLOAT)(context, arguments, length)
+    column, digits = arguments[0], boxed(arguments[1])[0] if len(arguments[1]) == 1 else None
+    if len(arguments) > 2 or type(digits) is not int or not 0 < digits < _DIGITS_KEPT:
+        return None
+    bound = 10.0 ** (_DIGITS_KEPT - 1 - digits)
+    if column.kind is not Kind.FLOAT or not (np.abs(column.data) < bound).all():
+        return None
+    return _exact(partial(_rounded_to, 10.0**digits), Kind.FLOAT)(context, arguments, length)
+
+
+def _rounded_to(scale: float, numbers: FloatArray) -> Any:
+    """A number's shortest digits reach a tie if the number reaches the float of that tie."""
+    lower = np.floor(np.abs(numbers) * scale)
+    whole = lower + (np.abs(numbers) >= (lower + 0.5) / scale)
+    return np.copysign(whole / scale, numbers) + 0.0
 
 
 @FAMILY.add("round", 1, 3, vector=_round_vector)

@@ -50,8 +50,6 @@ from rayft.graph.errors import CorruptionError, CypherArgumentError, CypherTypeE
 from rayft.graph.limits import NESTED_LEVELS_MAX
 from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.temporal.values import (
-    NANOS_PER_DAY,
-    local_nanos,
     named_zone,
     offset_seconds,
 )
@@ -171,8 +169,7 @@ def _write_structure(out: bytearray, value: Any) -> None:
             out += text
             write_value(out, value[key])
     elif isinstance(value, DateTime):
-        ticks = local_nanos(value) % NANOS_PER_DAY
-        out += _TAG_DATE_TIME.pack(_DATE_TIME, value.to_ordinal(), ticks)
+        out += _TAG_DATE_TIME.pack(_DATE_TIME, value.to_ordinal(), value.timetz().ticks)
         _write_zone(out, value)
     elif isinstance(value, Date):
         out += _TAG_DATE.pack(_DATE, value.to_ordinal())
@@ -205,12 +202,10 @@ def _write_structure(out: bytearray, value: Any) -> None:
 
 def _write_zone(out: bytearray, value: Any) -> None:
     zone = value.tzinfo
-    seconds = offset_seconds(value)
-    if seconds is None:
-        out.append(_ZONE_NONE)
-        return
     if isinstance(zone, ZoneInfo) and zone.key:
         _write_zone_name(out, _ZONE_ZONEINFO, zone.key)
+    elif zone is None or (seconds := offset_seconds(value)) is None:
+        out.append(_ZONE_NONE)
     elif isinstance(zone, _PYTZ_FIXED_TYPE):
         out += _ZONE_OFFSET.pack(_ZONE_PYTZ_FIXED, seconds)
     elif isinstance(zone, pytz.tzinfo.BaseTzInfo) and zone.zone:

@@ -213,6 +213,16 @@ class Heap:
         with self._lock:
             return self._append(value)
 
+    def add_alike(self, values: ObjectArray) -> IntArray:
+        """Append objects of one size that are neither strings nor lists; return their numbers."""
+        with self._lock:
+            first = self.count
+            self.count += len(values)
+            self._make_room()
+            self._objects[first - self._first : self.count - self._first] = values
+            self.size_bytes += len(values) and len(values) * value_bytes(values[0])
+        return np.arange(first, first + len(values))
+
     def _append(self, value: Any) -> int:
         number = self.count
         self.count = number + 1

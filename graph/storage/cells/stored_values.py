@@ -94,12 +94,13 @@ def _encoded(value: Any) -> tuple[int, bytes]:
 class Page:
     """The ``count`` values from number ``first`` on, in a block of ``size`` bytes."""
 
-    __slots__ = ("__weakref__", "_extent", "_views", "block", "count", "first", "size")
+    __slots__ = ("__weakref__", "_extent", "_views", "_width", "block", "count", "first", "size")
 
     def __init__(self, block: Block, first: int, count: int, size: int) -> None:
         self.block, self.first, self.count, self.size = block, first, count, size
         self._extent: Extent | None = None
         self._views: tuple[memoryview, memoryview, memoryview] | None = None
+        self._width: int | None = None  # of each value if all are such records, and else 0
 
     def leave_old_place(self) -> None:
         """Forget the views of the block if it has moved."""
@@ -148,12 +149,16 @@ class Page:
         None unless all have the form of ``value_codec.py``, and at most ``bytes_max``.
         """
         offsets, kinds, data = map(np.asarray, self._views or self._read())
-        places, sizes = numbers - self.first, offsets[1:] - offsets[:-1]
+        places = numbers - self.first
+        if self._width is None:
+            is_even = (np.diff(offsets) == offsets[1]).all() and (kinds == _ENCODED).all()
+            self._width = int(offsets[1]) if is_even else 0
+        if 0 < self._width <= bytes_max:
+            return data.reshape(-1, self._width).take(places, axis=0)
+        sizes = np.diff(offsets)
         width = int(sizes[places].max())
         if width > bytes_max or (kinds[places] != _ENCODED).any():
             return None
-        if (sizes == width).all():
-            return data.reshape(-1, width).take(places, axis=0)
         columns = np.arange(width)
         rows: npt.NDArray[np.uint8] = data.take(offsets[places, None] + columns, mode="clip")
         rows[columns >= sizes[places, None]] = 0

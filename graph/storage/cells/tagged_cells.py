@@ -22,6 +22,7 @@ from rayft.graph.storage.cells.heap import Heap, ObjectArray, value_bytes
 from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.storage.cells.temporal_cells import temporal_cells
 from rayft.graph.values.packed_lists import PackedLists, unpacked
+from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
@@ -289,6 +290,10 @@ def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]
         if not codes.all():
             tags = np.where(codes == 0, NULL, STRING).astype(np.uint8)
         return tags, codes
+    if isinstance(vector, TemporalVector):
+        present, cells = ~vector.null_mask(), np.zeros(len(vector), dtype=np.int64)
+        cells[present] = heap.add_alike(vector.data[present])
+        return present * np.uint8(OBJECT), cells
     if kind is Kind.OBJECT:
         return _encode_objects(vector.data.tolist(), heap)
     if kind is Kind.INT:

@@ -1,26 +1,28 @@
-"""Reads a heap's dates, times and durations as typed cells, without making an object of each.
+"""Converts dates, times and durations between bytes and typed cells, without an object for each.
 
 Their bytes (``value_codec.py``) have the fields at fixed places, and the time zone last. So the
-values become the rows of a matrix of bytes, in which each field is a column. Pages have those bytes
-already. The values that are not stored yet are encoded when they are first read.
+values become the rows of a matrix of bytes, in which each field is a column. Write sets and pages
+have those bytes. A heap's values that are not stored yet are encoded when they are first read.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_right
-from datetime import tzinfo
+from datetime import timezone, tzinfo
 from operator import attrgetter
 from typing import Any
 from zoneinfo import ZoneInfo
 
 import numpy as np
 import numpy.typing as npt
+from numpy.lib.stride_tricks import sliding_window_view
 
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value, read_value
 from rayft.graph.storage.cells.heap import Heap, ObjectArray
 from rayft.graph.values.temporal.values import (
+    NANOS_PER_DAY,
     NANOS_PER_SECOND,
     UNIX_EPOCH_ORDINAL,
     offset_seconds,
@@ -38,10 +40,11 @@ from rayft.graph.values.temporal.vector import (
     TemporalVector,
     temporal_type,
 )
+from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.temporal.zone_offsets import local_offsets
-from rayft.graph.values.vector import IntArray
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["temporal_cells"]
+__all__ = ["decoded_cells", "encoded_cells", "temporal_cells"]
 
 Bytes = npt.NDArray[np.uint8]
 
@@ -50,6 +53,7 @@ _VALUES_MIN = 32
 _VALUES_PER_PAGE_MIN = 8
 # Enough for a date-time with the longest name of a zone.
 _RECORD_BYTES = 52
+_NULL = 0  # the one byte of a null
 _CLOCK = ((TICKS, 8),)
 _DATE = ((DAY, 4),)
 # The fields after the tag: the column of each, and its bytes.
@@ -71,9 +75,70 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     some = numbers.item(present.argmax())
     type = temporal_type(heap.values[some])
     records = None if type is None else _records(heap, np.where(present, numbers, some))
-    if type is None or records is None or (records[:, 0] != records[0, 0]).any():
+    if type is None or records is None:
         return None
-    cells, start = np.zeros((len(numbers), 4), dtype=np.int64, order="F"), 1
+    objects = heap.values.take(numbers) if isinstance(heap.values, np.ndarray) else None
+    return _of_records(type, records, present, objects)
+
+
+def encoded_cells(vector: Vector) -> bytes | None:
+    """The bytes of all values, end to end; None unless they are many dates or times of one zone."""
+    if not isinstance(vector, TemporalVector) or len(vector) < _VALUES_MIN:
+        return None
+    zone, *others = vector.zones
+    # The bytes of other zones have each value's offset.
+    is_constant = zone is None or isinstance(zone, timezone) or getattr(zone, "key", None)
+    if others or not is_constant or vector.type is TemporalType.DURATION:
+        return None
+    if (nulls := vector.null_mask()).all() or not is_ordinary(vector):
+        return None
+    model = encode_value(vector.take([nulls.argmin()]).data[0])
+    records, start = np.tile(np.frombuffer(model, np.uint8), (len(vector), 1)), 1
+    for column, size in _FIELDS[vector.type]:
+        numbers = vector.cells[:, column] + UNIX_EPOCH_ORDINAL * (column == DAY)
+        records[:, start : start + size] = numbers.astype(f"<i{size}")[:, None].view(np.uint8)
+        start += size
+    if vector.present is None:
+        return records.tobytes()
+    is_kept = np.ones(records.shape, np.bool_)
+    is_kept[nulls, 1:], records[nulls, 0] = False, _NULL
+    return records[is_kept].tobytes()
+
+
+def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, int] | None:
+    """The inverse of ``encoded_cells``, with the position of the end. None for any other bytes."""
+    if count < _VALUES_MIN:
+        return None
+    first = next((at for at in range(start, min(start + count, len(data))) if data[at]), None)
+    if first is None:
+        return None
+    model, end = read_value(data, first)
+    if (type := temporal_type(model)) is None or type is TemporalType.DURATION:
+        return None
+    width, starts, end = end - first, [], start
+    for _ in range(count):
+        starts.append(end)
+        end += width if end < len(data) and data[end] else 1
+    if end > len(data):
+        return None
+    raw, places = np.frombuffer(data, np.uint8), np.array(starts)
+    present = raw.take(places) != _NULL
+    records = sliding_window_view(raw, width)[np.where(present, places, first)]
+    zone = records[:, 1 + sum([size for _, size in _FIELDS[type]]) :]
+    if (zone != zone[0]).any():
+        return None
+    vector = _of_records(type, records, present)
+    if vector is None or not is_ordinary(vector):
+        return None
+    return None if (vector.cells[:, TICKS] // NANOS_PER_DAY).any() else (vector, end)
+
+
+def _of_records(
+    type: TemporalType, records: Bytes, present: BoolArray, objects: ObjectArray | None = None
+) -> TemporalVector | None:
+    if (records[:, 0] != records[0, 0]).any():
+        return None
+    cells, start = np.zeros((len(records), 4), dtype=np.int64, order="F"), 1
     for column, size in _FIELDS[type]:
         cells[:, column] = records[:, start : start + size].view(f"<i{size}")[:, 0]
         start += size
@@ -85,7 +150,6 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     zones = (None,) if records.shape[1] == start else _zones(type, records, start, cells)
     if zones is None:
         return None
-    objects = heap.values.take(numbers) if isinstance(heap.values, np.ndarray) else None
     return TemporalVector(type, cells, None if present.all() else present, zones, objects)
 
 

@@ -14,9 +14,10 @@ The row of a null is unspecified.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from datetime import tzinfo
 from enum import IntEnum
+from functools import lru_cache
 from typing import Any
 
 import numpy as np
@@ -50,6 +51,7 @@ __all__ = [
 
 DAY, TICKS, OFFSET, ZONE = range(4)
 MONTHS, DAYS, SECONDS, NANOS = range(4)
+_MADE_AT_ONCE = 8_192
 
 
 class TemporalType(IntEnum):
@@ -88,23 +90,27 @@ class TemporalVector(Vector):
         if self._objects is None:
             objects = np.empty(len(self.cells), dtype=object)
             rows = np.flatnonzero(~self.null_mask())
-            made: dict[tuple[int, ...], Any] = {}  # an expansion repeats a value for many rows
-            for row, cell in zip(rows.tolist(), self.cells[rows].tolist(), strict=True):
-                if (key := tuple(cell)) not in made:
-                    made[key] = self._object(cell)
-                objects[row] = made[key]
+            for start in range(0, len(rows), _MADE_AT_ONCE):
+                some = rows[start : start + _MADE_AT_ONCE]
+                some = some.take(np.lexsort(self.cells[some].T))
+                cells, is_new = self.cells[some], np.ones(len(some), np.bool_)
+                is_new[1:] = (cells[1:] != cells[:-1]).any(axis=1)  # an expansion repeats values
+                made = np.fromiter(self._made(*cells[is_new].T.tolist()), object)
+                objects[some] = made.take(is_new.cumsum() - 1)
             self._objects = objects
         return self._objects
 
-    def _object(self, cell: list[int]) -> Any:
+    def _made(self, *columns: Sequence[int]) -> Iterator[Any]:
+        """The object for each row of the four columns of some cells."""
         if self.type is TemporalType.DURATION:
-            nanos = cell[SECONDS] * NANOS_PER_SECOND + cell[NANOS]
-            return Duration(months=cell[MONTHS], days=cell[DAYS], nanoseconds=nanos)
-        date = date_of_ordinal(cell[DAY] + UNIX_EPOCH_ORDINAL)
+            return map(_duration, *columns)
+        dates = map(_date, columns[DAY])
         if self.type is TemporalType.DATE:
-            return date
-        clock = Time.from_ticks(cell[TICKS], self.zones[cell[ZONE]])
-        return clock if self.type <= TemporalType.ZONED_TIME else DateTime.combine(date, clock)
+            return dates
+        clocks = map(Time.from_ticks, columns[TICKS], map(self.zones.__getitem__, columns[ZONE]))
+        if self.type <= TemporalType.ZONED_TIME:
+            return clocks
+        return map(DateTime.combine, dates, clocks)
 
     def __len__(self) -> int:
         return len(self.cells)
@@ -136,6 +142,15 @@ class TemporalVector(Vector):
             zones = tuple(places)
         nulls = np.concatenate([vector.null_mask() for vector in alike])
         return TemporalVector(self.type, cells, ~nulls if nulls.any() else None, zones)
+
+
+@lru_cache(maxsize=16_384)
+def _date(day: int) -> Date:
+    return date_of_ordinal(day + UNIX_EPOCH_ORDINAL)
+
+
+def _duration(months: int, days: int, seconds: int, nanos: int) -> Duration:
+    return Duration(months=months, days=days, nanoseconds=seconds * NANOS_PER_SECOND + nanos)
 
 
 def temporal_type(value: Any) -> TemporalType | None:

@@ -15,7 +15,7 @@ import numpy as np
 
 from rayft.actors.base.csv_reader import Records, read_records
 from rayft.actors.tools.data_frames.typed_cells import TypedCells
-from rayft.graph.values.vector import BoolArray, IntArray
+from rayft.graph.values.vector import BoolArray, IntArray, Kind
 
 __all__ = ["Block", "joined", "read_blocks", "take_records"]
 
@@ -71,7 +71,7 @@ def _irregular_block(records: Records, width: int, cuts: bool) -> Block:
 
 def joined(cells: Sequence[Any]) -> str | None:
     """Concatenate the cells of a column; ``None`` unless all of them are text."""
-    if isinstance(cells, TypedCells) and cells.vector.typed and cells:
+    if isinstance(cells, TypedCells) and cells.vector.kind is not Kind.STRING and cells:
         return None
     try:
         return "".join(cells)

@@ -70,7 +70,7 @@ class Column:
 
     def cleaned(self, cells: Sequence[Any]) -> Sequence[Any]:
         """Return the cells trimmed as the column asks, with ``None`` for each missing value."""
-        if isinstance(cells, TypedCells) and cells.vector.typed:
+        if isinstance(cells, TypedCells) and cells.vector.kind is not Kind.STRING:
             return cells
         if self.trimmed:
             if joined(cells) is None:
@@ -87,7 +87,7 @@ class Column:
         With ``nested``, cells may be maps and nested lists.
         """
         if isinstance(cells, TypedCells):
-            if self.type in (NATIVE, _TYPE_OF_KIND[cells.vector.kind]) and not self.escaped:
+            if self.type in (NATIVE, _TYPE_OF_KIND.get(cells.vector.kind)) and not self.escaped:
                 return cells.vector, {}
             cells = list(cells)
         text = joined(cells)

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import struct
 import tracemalloc
+from collections.abc import Iterator
 from datetime import datetime
 from functools import cache
 from random import Random
@@ -15,13 +17,16 @@ import pytz
 from engine_support import Graph
 from neo4j.time import DateTime, Duration
 
-from rayft.graph.errors import GraphError
+from rayft.graph.errors import CorruptionError, GraphError
+from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.cells import properties, temporal_cells
 from rayft.graph.storage.cells.stored_values import DECODED
+from rayft.graph.storage.write_set_codec import ByteReader, write_vector
 from rayft.graph.values import packed_lists
 from rayft.graph.values.semantics import is_temporal
 from rayft.graph.values.temporal import values
-from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.temporal.vector import TemporalVector, pack
+from rayft.graph.values.vector import Vector
 from tests.block_store import BlockStore
 
 _ROWS = 96
@@ -206,3 +211,66 @@ def test_large_values_behind_an_expansion_are_decoded_in_pieces(end: str) -> Non
 def test_rows_that_repeat_a_date_share_its_object() -> None:
     days = _graph(True).root.node_property(np.arange(_ROWS), "local")
     assert len(set(map(id, days.take(np.full(50, 1)).to_list()))) == 1
+
+
+@pytest.mark.parametrize("name", _ALL)
+@pytest.mark.parametrize("chunk_rows", [33, 45])  # the last chunk has cells, or objects
+def test_extremes_of_several_chunks(name: str, chunk_rows: int) -> None:
+    graph = _graph(True)
+    text = f"RETURN id(n) % 7, min({name}), max({name}), max(CASE id(n) WHEN 0 THEN {name} END)"
+    with patch.object(temporal_cells, "_VALUES_MIN", 1 << 30):
+        expected = _answer(graph, text)
+    with patch.object(graph.limits, "chunk_rows", chunk_rows):
+        assert _answer(graph, text) == expected
+
+
+def _columns() -> Iterator[list[Any]]:
+    """Of each type and of each zone, with and without nulls; then with mixed zones and types."""
+    rng = Random(1)
+    nanos = [rng.choice(_AROUND) * 10**9 + rng.randrange(10**14) for _ in range(40)]
+    columns = [[_moment(rng) for _ in nanos], [_span(rng) for _ in nanos]]
+    for zone in (None, *_FIXED, values.named_zone(_NAMES[1])):
+        moments = [values.date_time_of_instant(each, zone) for each in nanos]
+        columns += [moments, [one.timetz() for one in moments]]
+    columns.append([one.date() for one in moments])
+    for column in columns:
+        yield column
+        yield [None if rng.random() < 0.5 else one for one in column]
+        yield [*column[1:], 7]
+
+
+def _written(vector: Vector) -> bytes:
+    write_vector(out := bytearray(), vector)
+    return bytes(out)
+
+
+def test_a_column_in_a_write_set_has_the_bytes_of_its_values() -> None:
+    typed = 0
+    for column in _columns():
+        data = _written(Vector.objects(column))
+        assert _written(pack(column) or Vector.objects(column)) == data
+        reader = ByteReader(data + b"\x0c\0next", 0, len(data))
+        read = reader.vector(len(column))
+        typed += isinstance(read, TemporalVector)
+        assert _written(read) == data and reader.position == len(data)
+        assert list(map(encode_value, read.to_list())) == list(map(encode_value, column))
+    assert typed >= 24
+
+
+def test_damaged_columns_are_read_as_their_values_are() -> None:
+    rng = Random(2)
+
+    def outcome(data: bytes) -> Any:
+        try:
+            return _written(Vector.objects(ByteReader(data, 0, len(data)).vector(40).to_list()))
+        except (CorruptionError, ValueError, IndexError, OverflowError, struct.error):
+            return None
+
+    for column in _columns():
+        for _ in range(10):
+            data = bytearray(_written(Vector.objects(column)))
+            data[rng.randrange(2, len(data))] = rng.choice((0, 1, 12, 127, 255))
+            damaged = bytes(data[: rng.choice((None, None, -1, -20))])
+            with patch.object(temporal_cells, "_VALUES_MIN", 1 << 30):
+                expected = outcome(damaged)
+            assert outcome(damaged) == expected

@@ -1,6 +1,7 @@
 """The vectorised paths and the scalar operators agree on any typed columns, errors included."""
 
 import math
+from random import Random
 
 import pytest
 from expression_support import column, context, evaluate, expression, same
@@ -251,3 +252,13 @@ def test_a_join_finds_the_rows_that_are_equal(sides):
     pieces = list(table.matches(list(map(column, sides[0])), 3))
     assert [pair for piece in pieces for pair in zip(*piece, strict=True)] == naive
     assert all(0 < len(rows) <= 3 for rows, _ in pieces)
+
+
+@pytest.mark.parametrize("digits", [1, 2, 7, 14, 15])
+def test_rounding_goes_by_the_digits_that_a_number_shows(digits):
+    rng = Random(digits)
+    for size in (1, 6, 13, 14, 16):
+        ties = [(rng.randrange(-(10**size), 10**size) + 0.5) / 10**digits for _ in range(200)]
+        near = [math.nextafter(tie, side) for tie in ties for side in (-math.inf, math.inf)]
+        same_as_each_row("round", [*ties, *near, None, -0.0, -1e-300], [digits])
+    same_as_each_row("round", [2.675, 1.005, math.nan, math.inf], [digits])

@@ -25,6 +25,7 @@ import rayft
 from rayft import ImportSummary
 from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost
 from rayft.actors.tools.client.bulk import batch_writer
+from rayft.actors.tools.data_frames.arrow_values import array_values
 from rayft.actors.tools.transfer import importer
 from rayft.actors.tools.transfer.tables import table
 
@@ -141,6 +142,19 @@ def test_each_kind_of_column_arrives_alike_in_every_way(db: rayft.Database, kind
     for name, value in expected.items():
         assert [repr(row.get(name)) for row in rows] == [repr(value), "None"] * 3, cases[name][1]
     assert db.import_nodes(frame, "Imported") == ImportSummary(matched=2)
+
+
+@pytest.mark.parametrize("convert", [pa.table, pa.Table.to_pandas, pl.from_arrow])
+def test_columns_of_dates_arrive_as_their_values_do(db: rayft.Database, convert: Any) -> None:
+    counts = [None if n % 9 == 0 else (n - 40) * 33_333_333_333 + n for n in range(100)]
+    kinds = [pa.timestamp(u, z) for u in ("ms", "ns") for z in (None, "UTC", "Europe/Berlin")]
+    columns = {str(kind): pa.array(counts, kind) for kind in kinds}
+    columns["day"] = pa.array([n and n // 10**8 for n in counts], pa.date32())
+    frame = pa.table({"id": range(100), **columns, "none": pa.nulls(100, kinds[0])}).slice(3)
+    db.import_nodes(convert(frame), "Event", key="id")
+    for name in frame.column_names:
+        stored = values(db, "MATCH (n) RETURN n[$name] ORDER BY n.id", name=name)
+        assert list(map(str, stored)) == list(map(str, array_values(frame[name]))), name
 
 
 def test_cells_of_several_types_keep_them(db: rayft.Database) -> None:
