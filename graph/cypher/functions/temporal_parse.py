@@ -38,14 +38,14 @@ __all__ = [
 TEXT_CHARS_MAX = 200
 
 _DATE = (
-    r"(?P<year>\d{4}|[+-]\d{4,9})(?:"
+    r"(?P<date>(?P<year>\d{4}|[+-]\d{4,9})(?:"
     r"-?Q(?P<quarter>[1-4])(?:-?(?P<dayOfQuarter>\d{1,2}))?"
     r"|-?W(?P<week>\d{2})(?:-?(?P<dayOfWeek>\d))?"
     r"|-?W(?P<week_>\d)(?:-(?P<dayOfWeek_>\d))?"
     r"|-(?P<ordinalDay>\d{3})"
     r"|-(?P<month>\d{1,2})(?:-(?P<day>\d{1,2}))?"
     r"|(?P<month_>\d{2})(?P<day_>\d{2})?"
-    r"|(?P<ordinalDay_>\d{3}))?"
+    r"|(?P<ordinalDay_>\d{3}))?)"
 )
 # With colons (one digit is enough), or without.
 _CLOCK = (
@@ -95,18 +95,19 @@ def _of_text(parse: _Parse) -> _Parse:
     return cast(_Parse, checked)
 
 
-def _match(pattern: re.Pattern[str], text: str, what: str) -> dict[str, str | None]:
+def _match(pattern: re.Pattern[str], text: str, what: str) -> re.Match[str]:
     found = pattern.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
     if found is None:
         raise CypherArgumentError(
             f"Text cannot be parsed to a {what}: '{text[:TEXT_CHARS_MAX]}'. Use ISO 8601."
         )
-    return found.groupdict()
+    return found
 
 
-def _date(found: dict[str, str | None]) -> Date:
+@lru_cache(maxsize=16_384)  # columns repeat their days
+def _date(day: str) -> Date:
     fields: dict[str, int] = {}
-    for name, text in found.items():
+    for name, text in _match(_DATE_TEXT, day, "Date").groupdict().items():
         key = name.rstrip("_")
         if text is not None and key in _DATE_FIELDS:
             fields[key] = int(text)
@@ -119,18 +120,22 @@ _DATE_FIELDS = frozenset(
 
 
 _CLOCK_PARTS = ("hour", "minute", "second", "fraction")
+_COMPACT_PARTS = ("hour_", "minute_", "second_", "fraction_")
 
 
-def _clock(found: dict[str, str | None], zone: native.tzinfo | None) -> Time:
-    parts = [found[name] or found[name + "_"] or "" for name in _CLOCK_PARTS]
-    hour, minute, second = (int(part or 0) for part in parts[:3])
+def _clock(found: re.Match[str], zone: native.tzinfo | None) -> Time:
+    parts = found.group(*(_COMPACT_PARTS if found["hour_"] else _CLOCK_PARTS))
+    hour, minute, second = int(parts[0] or 0), int(parts[1] or 0), int(parts[2] or 0)
+    nanos = int((parts[3] or "").ljust(9, "0"))
+    if hour < 24 and minute < 60 and second < 60:  # the constructor takes longer
+        return Time.from_ticks(((hour * 60 + minute) * 60 + second) * 10**9 + nanos, zone)
     try:
-        return Time(hour, minute, second, int(parts[3].ljust(9, "0")), zone)
+        return Time(hour, minute, second, nanos, zone)
     except ValueError as error:
         raise CypherArgumentError(f"Invalid time of day: {error}.") from None
 
 
-def _offset(found: dict[str, str | None]) -> native.tzinfo | None:
+def _offset(found: re.Match[str]) -> native.tzinfo | None:
     if found["zone"] is None:
         return None
     if found["sign"] is None:
@@ -146,14 +151,14 @@ def parse_zone(text: str) -> native.tzinfo:
     found = _OFFSET_TEXT.fullmatch(text) if len(text) <= TEXT_CHARS_MAX else None
     if found is None:
         return named_zone(text)
-    zone = _offset(found.groupdict())
+    zone = _offset(found)
     assert zone is not None
     return zone
 
 
 @_of_text
 def parse_date(text: str) -> Date:
-    return _date(_match(_DATE_TEXT, text, "Date"))
+    return _date(text)
 
 
 @_of_text
@@ -173,7 +178,7 @@ def parse_time(text: str, default: native.tzinfo) -> Time:
 @_of_text
 def parse_local_date_time(text: str) -> DateTime:
     found = _match(_LOCAL_DATE_TIME_TEXT, text, "LocalDateTime")
-    return DateTime.combine(_date(found), _clock(found, None))
+    return DateTime.combine(_date(found["date"]), _clock(found, None))
 
 
 @_of_text
@@ -182,7 +187,7 @@ def parse_date_time(text: str, default: native.tzinfo) -> DateTime:
     offset = _offset(found)
     name = found["name"]
     zone = named_zone(name) if name is not None else offset or default
-    value = zoned(_date(found), _clock(found, zone))
+    value = zoned(_date(found["date"]), _clock(found, zone))
     if name is None or offset is None:
         return value
     return _at_offset(value, offset)
