@@ -219,7 +219,7 @@ def parse_duration(text: str) -> Duration:
     if found is not None:
         parts = found.groupdict()
     else:
-        parts = _match(_DURATION_TEXT, text, "Duration")
+        parts = _match(_DURATION_TEXT, text, "Duration").groupdict()
         if all(parts[key] is None for key in parts if key != "sign") or text[-1] in "Tt":
             raise CypherArgumentError(f"Text cannot be parsed to a Duration: '{text}'.")
 
