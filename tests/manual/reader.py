@@ -180,12 +180,12 @@ WAYS: dict[str, Callable[[Reader, Example], None]] = {
 # By guide and kind: how many blocks need libraries, a Ray cluster or hosts, and who runs them.
 ELSEWHERE = {
     ("ai-tools.md", "library"): (2, "tests/manual/test_integrations.py"),
-    ("containers.md", "docker"): (1, "tests/hosts/test_guides.py"),
+    ("containers.md", "docker"): (1, "tests/hosts/test_guides_on_hosts.py"),
     ("containers.md", "variables"): (1, "tests/manual/test_integrations.py"),
     ("graph-data-science.md", "library"): (1, "tests/manual/test_integrations.py"),
-    ("installation.md", "install"): (1, "tests/hosts/test_guides.py"),
-    ("many-hosts.md", "hosts"): (1, "tests/hosts/test_guides.py"),
-    ("membership.md", "join"): (1, "tests/hosts/test_guides.py"),
+    ("installation.md", "install"): (1, "tests/hosts/test_guides_on_hosts.py"),
+    ("many-hosts.md", "hosts"): (1, "tests/hosts/test_guides_on_hosts.py"),
+    ("membership.md", "join"): (1, "tests/hosts/test_guides_on_hosts.py"),
     ("ray.md", "ray"): (3, "tests/cluster/test_python_programs.py"),
     ("web-service.md", "service"): (2, "tests/manual/test_integrations.py"),
 }
