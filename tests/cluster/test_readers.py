@@ -7,6 +7,7 @@ import signal
 import sys
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from typing import Any
 
 import neo4j
@@ -76,11 +77,17 @@ def reader_of(driver: neo4j.Driver) -> int:
 def test_reads_see_each_write_and_algorithms_run(cluster: Cluster, driver: neo4j.Driver) -> None:
     pids = {cluster.pid(server) for server in SERVERS}
     count = "MATCH (n:N) WITH count(n) AS count RETURN count, process()"
+
+    def by_a_reader(session: neo4j.Session, expected: int) -> bool:
+        """A reader that is behind hands the read to its server, which must be as fresh."""
+        ((found, process),) = values(session, count)
+        assert found == expected
+        return process not in pids
+
     for round_number, server in enumerate(SERVERS * 2, 1):
         rows(driver, "UNWIND range(1, 1500) AS i CREATE (:N {i: i})-[:R]->()")
         with cluster.driver(server) as other, other.session(default_access_mode="READ") as session:
-            ((found, process),) = values(session, count)
-        assert found == 1500 * round_number and process not in pids
+            eventually(partial(by_a_reader, session, 1500 * round_number), "a reader answers")
     assert len(rows(driver, "MATCH (n:N) RETURN n.i")) == 9000
     rows(driver, "CALL gds.graph.project('all', '*', 'R')")
     before = item(driver, "queries_run_by_readers")
