@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from itertools import groupby, takewhile
+from operator import attrgetter
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
@@ -50,6 +51,7 @@ SCHEMA_ATTEMPTS_MAX = 3
 COMMIT_REFRESHES_MAX = 3
 # So many statements run on one overlay. If one of them is refused, all run again.
 CHAINED_MAX = 32
+_user_of = attrgetter("request.login", "request.token_user", "request.impersonated")
 
 
 class Intake:
@@ -128,8 +130,13 @@ class Intake:
     # ----------------------------------------------------------------- autocommit statements
 
     def _run_statements(self) -> None:
-        """Run the statements that have gathered. Many in a row with one plan may share a run."""
-        contexts, self._statements, others = self._statements, [], list[RequestContext]()
+        """Run the statements that have gathered. Only those of one user may run together."""
+        contexts, self._statements = self._statements, []
+        for _, own in groupby(contexts, _user_of):
+            self._run_of_one_user(list(own))
+
+    def _run_of_one_user(self, contexts: list[RequestContext]) -> None:
+        others = list[RequestContext]()
         is_few = len(contexts) < SHARED_REQUESTS_MIN
         for _, alike in groupby(contexts, type if is_few else self._share_key):
             if len(group := list(alike)) >= SHARED_REQUESTS_MIN:

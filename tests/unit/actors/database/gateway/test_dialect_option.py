@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from functools import partial
+from types import SimpleNamespace
+
 import pytest
-from little_cluster import LittleCluster
+from little_cluster import GATEWAY, LittleCluster
 
 import rayft
 from rayft.actors.database.auth import passwords
@@ -13,6 +16,7 @@ from rayft.actors.launch.options import parse
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
 from tests.life.site import PASSWORD, Site
+from tests.make_request import Autocommit, make_request
 
 TIE = "RETURN round(-1.5)"
 MEANINGS = {-1.0: "neo4j", -2.0: "memgraph"}
@@ -114,3 +118,30 @@ def test_username_and_roles(monkeypatch):
         assert ada.execute_query(who, impersonated_user_="bo").records[0][0] == "bo"
         bo.execute_query("CREATE ()")
         assert bo.execute_query("MATCH (n) RETURN n.by").records[0][0] == "bo"
+
+
+def test_writes_of_one_batch_have_their_own_users(monkeypatch):
+    monkeypatch.setattr(passwords, "_LOG_N", 4)
+    create = "CREATE (:Doc {sent: $u, by: username(), roles: roles()})"
+    with Site(1) as site:
+        site.run(f"CREATE USER bo SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
+        site.run("GRANT ROLE publisher TO bo")
+        server = site.servers[0]
+        site.routers[GATEWAY] = SimpleNamespace(on_replies=lambda replies: None)
+        logins = {name: server.machine.replica.users.named(name).login for name in ("ada", "bo")}
+        for first in range(0, 60, 6):
+            batch = [
+                make_request(
+                    Autocommit,
+                    create,
+                    id=number,
+                    term=server.core.term,
+                    login=logins[name],
+                    parameters={"u": name},
+                )
+                for number, name in enumerate(["ada", "ada", "bo"] * 2, first + 1)
+            ]
+            site.do(partial(server.assembly.dispatcher.submit, GATEWAY, batch))
+            site.skip(0.1)
+        found = site.run("MATCH (d) RETURN d.sent, d.by, d.roles, count(*)", "neo4j")
+        assert sorted(found) == [["ada", "ada", ["admin"], 40], ["bo", "bo", ["publisher"], 20]]
