@@ -31,10 +31,10 @@ from rayft.graph.cypher.functions.registry import arities
 from rayft.graph.cypher.parser.normalise import normalise
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.plan import HIDDEN
-from rayft.graph.cypher.prepared import Prepared, Shape
 from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
+from rayft.graph.cypher.statements.prepared import Prepared, Shape
 from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError

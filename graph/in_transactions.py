@@ -30,8 +30,7 @@ from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
 from rayft.graph.cypher.planner.statistics import statistics_of
-from rayft.graph.cypher.prepared import Executable, Prepared, Shape
-from rayft.graph.cypher.remark_notifications import notifications_of
+from rayft.graph.cypher.reports.remark_notifications import notifications_of
 from rayft.graph.cypher.rules.steps import one_step, writes
 from rayft.graph.cypher.rules.transaction_pieces import Piece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
@@ -42,6 +41,7 @@ from rayft.graph.cypher.runtime.budget import (
     chunk_bytes,
 )
 from rayft.graph.cypher.runtime.evaluation import Context, Scope, missing_parameter
+from rayft.graph.cypher.statements.prepared import Executable, Prepared, Shape
 from rayft.graph.cypher.syntax import Expression, InTransactions, Mode, Query
 from rayft.graph.errors import CypherArgumentError, GraphError
 from rayft.graph.library.apoc.periodic import call_columns, statistics_of_batches, with_call_pieces

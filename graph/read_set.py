@@ -25,8 +25,8 @@ from typing import Any
 import numpy as np
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.effects import read_by_function
-from rayft.graph.cypher.prepared import Prepared
+from rayft.graph.cypher.algebra.effects import read_by_function
+from rayft.graph.cypher.statements.prepared import Prepared
 from rayft.graph.cypher.syntax.gds_names import GDS
 from rayft.graph.cypher.syntax.label_logic import alternatives
 from rayft.graph.cypher.syntax.trees import all_nodes

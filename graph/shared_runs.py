@@ -21,9 +21,9 @@ from msgspec import Struct
 
 from rayft.graph.cypher.operators.writes.statement_writer import SharedWrites, StatementWriter
 from rayft.graph.cypher.plan import REQUEST
-from rayft.graph.cypher.prepared import Prepared
-from rayft.graph.cypher.remark_notifications import notifications_of
+from rayft.graph.cypher.reports.remark_notifications import notifications_of
 from rayft.graph.cypher.runtime.budget import QueryLimits, chunk_bytes
+from rayft.graph.cypher.statements.prepared import Prepared
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.result import Batch, Result
 from rayft.graph.storage.store import IdAllocator, Root

@@ -20,17 +20,17 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.cypher.codegen import NEVER, Policy, run_piece
-from rayft.graph.cypher.division import one_part
-from rayft.graph.cypher.explain import describe
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, by_bytes
 from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
 from rayft.graph.cypher.operators.writes.statement_writer import StatementWriter
-from rayft.graph.cypher.plan_text import plan_text
-from rayft.graph.cypher.prepared import Executable, Prepared
-from rayft.graph.cypher.remark_notifications import notifications_of
+from rayft.graph.cypher.reports.explain import describe
+from rayft.graph.cypher.reports.plan_text import plan_text
+from rayft.graph.cypher.reports.remark_notifications import notifications_of
 from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
+from rayft.graph.cypher.statements.division import one_part
+from rayft.graph.cypher.statements.prepared import Executable, Prepared
 from rayft.graph.cypher.syntax import Mode, SchemaCommand
 from rayft.graph.errors import CorruptionError, CypherArgumentError, GraphError
 from rayft.graph.in_transactions import BatchedStatement

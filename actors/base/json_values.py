@@ -16,8 +16,8 @@ from neo4j import graph as driver
 from neo4j.spatial import CartesianPoint, Point, WGS84Point
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.cypher.literals import scalar_text
 from rayft.graph.cypher.runtime.value_arithmetic import float_text
+from rayft.graph.cypher.syntax.literals import scalar_text
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
 from rayft.graph.values.element_ids import node_element_id
 from rayft.graph.values.number_vectors import is_driver_vector

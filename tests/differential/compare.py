@@ -19,7 +19,6 @@ from unittest.mock import patch
 
 from neo4j.time import DateTime
 
-from rayft.graph.cypher import prepared
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.cypher.operators.counting import cycles, loading, operator, room
 from rayft.graph.cypher.operators.paths import reach
@@ -29,6 +28,7 @@ from rayft.graph.cypher.planner.context import Statistics, conjuncts
 from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.rules import count_matches, separate_aggregates, stages
+from rayft.graph.cypher.statements import prepared
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import topology

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from rayft.graph.cypher import prepared
 from rayft.graph.cypher.plan import Filter, Plan
 from rayft.graph.cypher.rules.walk import bottom_up
+from rayft.graph.cypher.statements import prepared
 from tests.differential.compare import Difference, check_seed
 
 

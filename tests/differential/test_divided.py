@@ -8,9 +8,9 @@ from random import Random
 
 import pytest
 
-from rayft.graph.cypher import division as choice
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.rules import division, partial_aggregates
+from rayft.graph.cypher.statements import division as choice
 from rayft.graph.engine import QueryLimits, Transaction
 from rayft.graph.privileges import Restrictions, privileges
 from rayft.graph.storage.store import Root

@@ -20,7 +20,7 @@ from neo4j.time import DateTime
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators import expand
 from rayft.graph.cypher.operators.profile import Profile
-from rayft.graph.cypher.prepared import Shape
+from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.values.vector import Chunk, Vector

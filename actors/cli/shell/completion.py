@@ -14,7 +14,7 @@ from typing import Final
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
-from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.syntax.literals import cypher_name
 
 __all__ = ["Schema", "read_schema", "suggestions"]
 

@@ -12,7 +12,7 @@ from typing import Final
 from rayft.actors.base.json_values import json_value
 from rayft.actors.tools.client.display.tables import Row, table_lines
 from rayft.actors.tools.transfer.tables.spreadsheets import csv_lines
-from rayft.graph.cypher.literals import shown
+from rayft.graph.cypher.syntax.literals import shown
 
 __all__ = ["FORMATS", "json_lines", "plain_lines"]
 

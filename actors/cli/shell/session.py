@@ -27,8 +27,8 @@ from rayft.actors.tools.client.display.running import indicator
 from rayft.actors.tools.client.display.summaries import changes, note_line, notes, plan_text
 from rayft.actors.tools.client.display.tables import Row
 from rayft.bolt import status as codes
-from rayft.graph.cypher.literals import cypher_name, shown
 from rayft.graph.cypher.parser.scripts import ScriptStatement, split_script
+from rayft.graph.cypher.syntax.literals import cypher_name, shown
 
 __all__ = ["COMMANDS", "EndOfShell", "ShellSession", "script_pieces"]
 

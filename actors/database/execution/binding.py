@@ -2,7 +2,7 @@
 
 A ``Bound`` is valid for one state of the users and the directory (``Guard.version``), and one
 record of its database. New functions make new engines, whose statements have other shapes. The
-schema is no part of it: a shape has a plan for each schema (``graph/cypher/prepared.py``).
+schema is no part of it: a shape has a plan for each schema (``statements/prepared.py``).
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.rights import Guard
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.requests import Request
-from rayft.graph.cypher.masking import ALL_LITERALS, masked_text
-from rayft.graph.cypher.prepared import Shape
+from rayft.graph.cypher.parser.masking import ALL_LITERALS, masked_text
+from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.engine import KEPT_CHARS_MAX, Engine, Prepared, QueryLimits
 from rayft.graph.errors import GraphError

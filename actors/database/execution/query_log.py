@@ -32,9 +32,9 @@ from rayft.actors.database.statements.query_totals import Totals, query_id
 from rayft.actors.database.statements.transaction_rows import transaction_name
 from rayft.actors.database.storage.damage import DamageError
 from rayft.bolt import status as codes
-from rayft.graph.cypher.explain import outline
-from rayft.graph.cypher.index_advice import AdvisedIndex, advised_indexes
-from rayft.graph.cypher.prepared import Shape
+from rayft.graph.cypher.reports.explain import outline
+from rayft.graph.cypher.reports.index_advice import AdvisedIndex, advised_indexes
+from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.cypher.syntax import Query
 from rayft.graph.storage.store import Root
 

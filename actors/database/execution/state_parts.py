@@ -25,7 +25,7 @@ from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.databases.stalls import Cause, Stalls
 from rayft.actors.database.past.past import Past
-from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.storage import ttl
 from rayft.graph.storage.cdc.change_log import OFF
 from rayft.graph.storage.store import Root

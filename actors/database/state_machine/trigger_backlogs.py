@@ -17,7 +17,7 @@ from rayft.actors.database.rpc.requests import Begin, Statement
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.actors.database.state_machine.own_writes import OwnWrites
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.graph.cypher.literals import literal
+from rayft.graph.cypher.syntax.literals import literal
 from rayft.graph.engine import Result
 from rayft.graph.errors import CorruptionError, GraphError
 

@@ -10,7 +10,7 @@ from rayft.actors.tools.client.display.notebook import NO_FORMULAS
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.query_runner import Options, QueryRunner
 from rayft.bolt import status as codes
-from rayft.graph.cypher.literals import CONTROLS, cypher_name
+from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
 
 __all__ = ["Schema", "read_schema"]
 

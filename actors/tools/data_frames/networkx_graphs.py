@@ -10,7 +10,7 @@ from neo4j.spatial import Point
 from neo4j.time import Duration
 
 from rayft.actors.tools.data_frames.extras import needed
-from rayft.graph.cypher.literals import scalar_text
+from rayft.graph.cypher.syntax.literals import scalar_text
 from rayft.graph.values import Node, NumberVector, Path, Relationship
 
 __all__ = ["entities_in", "networkx_graph"]

@@ -7,7 +7,7 @@ from typing import IO, Any
 
 from rayft.actors.tools.transfer.driver_values import own_value
 from rayft.actors.tools.transfer.entities import FileProblem
-from rayft.graph.cypher.graph_script import GraphScript
+from rayft.graph.cypher.parser.graph_script import GraphScript
 from rayft.graph.errors import LimitError
 
 __all__ = ["CypherWriter"]

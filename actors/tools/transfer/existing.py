@@ -33,7 +33,7 @@ from rayft.actors.tools.transfer.entity_batches import (
 from rayft.actors.tools.transfer.id_table import NOWHERE
 from rayft.actors.tools.transfer.typed_lists import list_text
 from rayft.actors.tools.transfer.typed_text import DEFAULT_READING, parse_scalar, type_of
-from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.library.procedures.bulk_procedures import FIND_NODES, SEVERAL, encode_column
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.number_vectors import NumberVector, is_driver_vector

@@ -11,9 +11,9 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.parser.lexer import TOKEN_PATTERN
 from rayft.graph.cypher.parser.scripts import ScriptStatement
+from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["modernized"]
 

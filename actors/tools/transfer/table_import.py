@@ -15,7 +15,7 @@ from rayft.actors.tools.transfer.importer import Importer, Report
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import TableMapping
 from rayft.actors.tools.transfer.tables.table import Table
-from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["constrain_keys", "import_tables", "sources_of", "unique_keys"]
 

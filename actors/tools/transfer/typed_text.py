@@ -20,7 +20,7 @@ from neo4j.time import Date, DateTime, Duration, Time
 
 from rayft.graph.cypher.functions import temporal_parse
 from rayft.graph.cypher.functions.spatial import point
-from rayft.graph.cypher.literals import scalar_text, temporal_function
+from rayft.graph.cypher.syntax.literals import scalar_text, temporal_function
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.keys import is_nested, property_value
 from rayft.graph.values.number_vectors import (

@@ -14,11 +14,11 @@ from functools import partial
 from typing import Any
 
 from rayft.graph.cypher import syntax
+from rayft.graph.cypher.algebra.effects import is_random, reads_structure
 from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.codegen.source import tuple_of
-from rayft.graph.cypher.effects import is_random, reads_structure
 from rayft.graph.cypher.expressions import collections
 from rayft.graph.cypher.expressions.comparison import (
     COMPARED_AS_IN_PYTHON,

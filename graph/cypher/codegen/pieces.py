@@ -13,6 +13,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Value
 from rayft.graph.cypher.codegen.policy import GIVEN_UP, break_even_steps
@@ -20,7 +21,6 @@ from rayft.graph.cypher.codegen.program import new_generator
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.compiler import walk
-from rayft.graph.cypher.effects import has_state
 from rayft.graph.cypher.operators.base import Execution, pick
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of

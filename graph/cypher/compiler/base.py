@@ -6,8 +6,8 @@ from collections.abc import Callable
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import keys_read
 from rayft.graph.cypher.compiler.bulk import bulk_keys
-from rayft.graph.cypher.effects import keys_read
 from rayft.graph.cypher.expressions.expressions import compile_equated, compile_expression
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ArgumentOperator, Operator

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.effects import is_write, keys_read, steps
+from rayft.graph.cypher.algebra.effects import is_write, keys_read, steps
 from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.values.vector import CHUNK_ROWS
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import keys_read
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
-from rayft.graph.cypher.effects import keys_read
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.counting.loading import CompiledPattern
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
-from rayft.graph.cypher.effects import is_random
 from rayft.graph.cypher.operators import apply, subquery
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow

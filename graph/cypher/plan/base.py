@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Any
 
-from rayft.graph.cypher.dataclass_fields import field_names
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
 
 HIDDEN = "@"
 

@@ -12,7 +12,6 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
-from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Extend, Filter, Plan, RollUp, Unwind
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -46,6 +45,7 @@ from rayft.graph.cypher.syntax import (
     Unary,
     Variable,
 )
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables, conjuncts
 from rayft.graph.errors import CypherSyntaxError
 from rayft.graph.values.vector import Kind

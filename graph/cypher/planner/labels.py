@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.context import Statistics, has_pattern
 from rayft.graph.cypher.syntax import (
     AnyLabel,

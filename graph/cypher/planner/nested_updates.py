@@ -13,7 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import groupby
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import UpdateItem
 from rayft.graph.cypher.planner.context import Scope
 from rayft.graph.cypher.syntax import (

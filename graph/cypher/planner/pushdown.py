@@ -17,7 +17,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from rayft.graph.cypher.effects import has_state
+from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.planner.context import all_of, conjuncts, free_variables, rewrite
 from rayft.graph.cypher.syntax import (

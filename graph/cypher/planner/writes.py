@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import reads_structure
+from rayft.graph.cypher.algebra.effects import reads_structure
 from rayft.graph.cypher.planner.context import (
     PLAIN,
     PlannerContext,

@@ -11,7 +11,7 @@ one statement have hundreds of such clauses in a row.
 
 from __future__ import annotations
 
-from rayft.graph.cypher.effects import has_state, reads_structure
+from rayft.graph.cypher.algebra.effects import has_state, reads_structure
 from rayft.graph.cypher.plan import Create, Plan
 from rayft.graph.cypher.planner.context import free_variables
 

@@ -36,7 +36,7 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import is_random_step, steps
+from rayft.graph.cypher.algebra.effects import is_random_step, steps
 from rayft.graph.cypher.plan.terms import terms_of
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped

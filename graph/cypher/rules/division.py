@@ -24,7 +24,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import NODES, has_state, is_random, is_write, steps
+from rayft.graph.cypher.algebra.effects import NODES, has_state, is_random, is_write, steps
 from rayft.graph.cypher.rules.counted_patterns import bound_by
 from rayft.graph.cypher.rules.partial_aggregates import in_two_steps
 from rayft.graph.cypher.syntax import Binary, Expression, Property, Variable

@@ -26,7 +26,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import is_row_wise
+from rayft.graph.cypher.algebra.effects import is_row_wise
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.reach import ignores_duplicates
 from rayft.graph.cypher.rules.walk import with_children

@@ -31,7 +31,7 @@ from itertools import count, takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import has_state, is_random
+from rayft.graph.cypher.algebra.effects import has_state, is_random
 from rayft.graph.cypher.planner.access_paths.indexes import property_of
 from rayft.graph.cypher.planner.context import Statistics, free_variables
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access

@@ -19,7 +19,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import has_state, parts
+from rayft.graph.cypher.algebra.effects import has_state, parts
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.columns import argument_names
 from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Literal, Variable

@@ -17,7 +17,7 @@ from itertools import takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.access_paths.indexes import bounds, equalities
 from rayft.graph.cypher.planner.context import (
     IndexUse,

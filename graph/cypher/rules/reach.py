@@ -21,7 +21,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import is_row_wise, tells_duplicates_apart
+from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import PathMode
 

@@ -35,7 +35,7 @@ from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.effects import (
+from rayft.graph.cypher.algebra.effects import (
     ANY_KEY,
     WRITES,
     Marks,

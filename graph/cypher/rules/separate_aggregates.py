@@ -27,7 +27,7 @@ from math import prod
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import is_random, is_row_wise, steps
+from rayft.graph.cypher.algebra.effects import is_random, is_row_wise, steps
 from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.counted_patterns import bound_by
 from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES

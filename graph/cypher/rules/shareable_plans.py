@@ -18,8 +18,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.dataclass_fields import field_names
-from rayft.graph.cypher.effects import (
+from rayft.graph.cypher.algebra.effects import (
     ANY_KEY,
     has_state,
     read_by_function,
@@ -35,6 +34,7 @@ from rayft.graph.cypher.syntax import (
     Property,
     Variable,
 )
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.storage.base.nested_values import top_keys_of
 
 __all__ = ["batchable"]

@@ -29,7 +29,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import has_state
+from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.syntax import Expression, MapLiteral, MapProjection, Property, Variable
 
 __all__ = ["limit_early", "stacked", "subject_of", "top", "value_below"]

@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.context import Statistics, free_variables
 from rayft.graph.cypher.syntax import Direction, Expression, HasLabels, Variable
 

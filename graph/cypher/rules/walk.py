@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.plan import Plan, children
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
 
 __all__ = ["bottom_up", "with_children"]
 

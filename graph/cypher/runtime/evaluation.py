@@ -174,7 +174,7 @@ class Context:
     cache: dict[Any, Any] = field(default_factory=dict)
     # When the transaction began; None: with this statement.
     begun: Moment | None = None
-    # Prepares a statement that runs within this one (``rayft.graph.cypher.prepared.Prepared``).
+    # Prepares a statement that runs within this one (``statements.prepared.Prepared``).
     prepare: Callable[[str], Any] | None = None
     # How many statements this one runs within.
     nesting: int = 0

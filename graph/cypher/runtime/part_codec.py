@@ -15,7 +15,7 @@ import numpy as np
 from msgspec import Struct
 from msgspec.msgpack import Ext
 
-from rayft.graph.cypher.dataclass_fields import field_names
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work, objects
 from rayft.graph.values.temporal.wide_dates import refuse_wide

@@ -21,8 +21,6 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Final, NamedTuple, TypeGuard
 
-from rayft.graph.cypher.dataclass_fields import field_names
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
@@ -45,6 +43,8 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import CypherError
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.texts import camel_case

@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterator
 from typing import Any
 
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.runtime.procedure import Call
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.statements import run_statement
 from rayft.graph.values.references import NodeRef

@@ -16,8 +16,8 @@ import numpy as np
 import regex
 
 from rayft.graph.cypher.expressions.basic import type_names
-from rayft.graph.cypher.literals import cypher_name
 from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.formatting import formatted

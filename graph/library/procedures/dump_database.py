@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from rayft.graph.cypher.graph_script import GraphScript
+from rayft.graph.cypher.parser.graph_script import GraphScript
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.procedures.ttl_commands import ttl_statements
 from rayft.graph.storage.reading.interface import GraphReads

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from functools import partial
 from typing import Any
 
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.parser.lexer import RESERVED
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.cypher.syntax import SchemaCommand
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.library.procedures.schema_show import shown_constraints, shown_indexes

@@ -14,10 +14,10 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher.functions.registry import descriptions
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.parser.show import CONSTRAINTS_25
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.cypher.syntax import server_tables
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.library.memgraph.searching import VECTOR_INFO, vector_indexes
 from rayft.graph.library.procedures.dump_database import dump_database
 from rayft.graph.library.procedures.show_functions import (

@@ -12,7 +12,6 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from rayft.graph.cypher.literals import cypher_name, literal
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
 from rayft.graph.cypher.parser.triggers import (
     ALTER_TRIGGER,
@@ -21,6 +20,7 @@ from rayft.graph.cypher.parser.triggers import (
     LIST_TRIGGERS,
 )
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
+from rayft.graph.cypher.syntax.literals import cypher_name, literal
 from rayft.graph.errors import ConflictError, CypherArgumentError, GraphError, too_large
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.triggers.statements import body_of, check_definition

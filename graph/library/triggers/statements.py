@@ -12,10 +12,10 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.literals import cypher_name
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.parser.parser import parse
-from rayft.graph.cypher.prepared import Prepared
+from rayft.graph.cypher.statements.prepared import Prepared
+from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.cypher.syntax.trees import all_nodes
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.library.triggers.events import DELETE, Events, Kind

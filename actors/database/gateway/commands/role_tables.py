@@ -22,8 +22,8 @@ from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.gateway.commands.user_tables import Users, yields_all
 from rayft.actors.database.rpc import requests
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.cypher.syntax.privileges import (
     DEFINITIONS,
     NODE,

@@ -14,7 +14,7 @@ from rayft.actors.database.auth.users import CLUSTER
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.rpc import requests
 from rayft.bolt import status as codes
-from rayft.graph.cypher.plan_text import plan_text
+from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.syntax import Mode, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import LimitError

@@ -9,8 +9,8 @@ from rayft.actors.database.auth.users import CLUSTER
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.syntax import commands as c
+from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["FUNCTIONS", "Users", "own_name_unless_administrator", "own_user", "yields_all"]
 

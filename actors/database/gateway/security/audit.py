@@ -30,9 +30,9 @@ from rayft.actors.database.statements.classification import (
 )
 from rayft.bolt import status as codes
 from rayft.bolt.messages import Begin, Commit, Hello, Logoff, Logon, Reset, Rollback, Route, Run
-from rayft.graph.cypher.masking import masked_text
 from rayft.graph.cypher.parser.commands.grammar import opening
 from rayft.graph.cypher.parser.lexer import tokenize
+from rayft.graph.cypher.parser.masking import masked_text
 from rayft.graph.cypher.syntax import Mode
 from rayft.graph.cypher.syntax.commands import (
     BackupDatabase,

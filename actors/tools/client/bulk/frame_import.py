@@ -39,7 +39,7 @@ from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
 from rayft.actors.tools.transfer.tables.frame_tables import FrameTable, plain_cells
 from rayft.actors.tools.transfer.tables.native_values import PLAIN_TYPES, native_value
 from rayft.actors.tools.transfer.tables.table import Table
-from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 

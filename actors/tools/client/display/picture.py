@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from rayft.actors.database.gateway.connections.web_files import page_files
 from rayft.actors.database.gateway.http.typed_json import typed
-from rayft.graph.cypher.literals import short_text
+from rayft.graph.cypher.syntax.literals import short_text
 from rayft.graph.values import Node, Relationship
 
 __all__ = ["graph_picture", "schema_picture"]

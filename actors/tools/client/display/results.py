@@ -23,7 +23,7 @@ from rayft.actors.tools.client.display.summaries import (
 from rayft.actors.tools.client.display.tables import Row, table_lines
 from rayft.actors.tools.client.display.warned import is_below_cell
 from rayft.actors.tools.data_frames.networkx_graphs import entities_in
-from rayft.graph.cypher.literals import CONTROLS, short_text
+from rayft.graph.cypher.syntax.literals import CONTROLS, short_text
 
 __all__ = ["Preview", "result_html", "result_text", "table_html"]
 

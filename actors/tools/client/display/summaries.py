@@ -7,7 +7,7 @@ from html import escape
 from typing import Any, Final
 
 from rayft.actors.tools.client.display.notebook import NO_FORMULAS
-from rayft.graph.cypher.literals import CONTROLS
+from rayft.graph.cypher.syntax.literals import CONTROLS
 
 __all__ = ["changes", "note_html", "note_line", "notes", "plan_text", "with_notifications"]
 

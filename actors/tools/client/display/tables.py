@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from wcwidth import wcswidth, wcwidth
 
-from rayft.graph.cypher.literals import shown
+from rayft.graph.cypher.syntax.literals import shown
 
 __all__ = ["Row", "table_lines"]
 

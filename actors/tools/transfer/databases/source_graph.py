@@ -27,7 +27,7 @@ from rayft.actors.tools.transfer.driver_values import own_value, with_local_time
 from rayft.actors.tools.transfer.entities import NodeRow, Origin, RelationshipRow
 from rayft.actors.tools.transfer.entity_batches import Batch, batches_of
 from rayft.actors.tools.transfer.exporter import one_state
-from rayft.graph.cypher.literals import CONTROLS, cypher_name
+from rayft.graph.cypher.syntax.literals import CONTROLS, cypher_name
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.keys import NESTED_REMEDY, property_value
 from rayft.graph.storage.base.value_codec import decode_value, encode_value

@@ -15,7 +15,7 @@ from typing import Any, Final
 
 from neo4j.exceptions import Neo4jError
 
-from rayft.graph.cypher.literals import CONTROLS, literal, quoted_name
+from rayft.graph.cypher.syntax.literals import CONTROLS, literal, quoted_name
 from rayft.graph.errors import GraphError
 
 __all__ = ["Schema", "missing_schema", "read_schema"]

@@ -7,7 +7,7 @@ from typing import Final
 
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference
-from rayft.graph.cypher.literals import shown
+from rayft.graph.cypher.syntax.literals import shown
 
 __all__ = ["describe"]
 

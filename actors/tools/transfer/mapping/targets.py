@@ -17,7 +17,7 @@ from rayft.actors.tools.transfer.mapping import names
 from rayft.actors.tools.transfer.mapping.model import Reference
 from rayft.actors.tools.transfer.mapping.profiles import Profile
 from rayft.actors.tools.transfer.table_import import unique_keys
-from rayft.graph.cypher.literals import quoted_name
+from rayft.graph.cypher.syntax.literals import quoted_name
 
 __all__ = ["Evidence", "GraphKeys", "Target", "Verdict", "judge_end", "judge_foreign_key"]
 

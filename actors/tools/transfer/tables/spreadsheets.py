@@ -17,7 +17,7 @@ from itertools import chain
 from typing import Any, Final
 
 from rayft.actors.base.json_values import json_value
-from rayft.graph.cypher.literals import shown
+from rayft.graph.cypher.syntax.literals import shown
 
 __all__ = ["csv_lines", "guarded", "unguarded"]
 

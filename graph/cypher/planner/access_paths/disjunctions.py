@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter, Plan
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath, property_of
 from rayft.graph.cypher.planner.access_paths.predicates import disjuncts

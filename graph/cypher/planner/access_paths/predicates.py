@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from functools import partial, reduce
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.context import (
     PATTERNS,
     as_existence,

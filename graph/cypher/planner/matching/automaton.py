@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
 from rayft.graph.cypher.planner.context import (
     Scope,

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import (
     EDGE,
     AccessUnion,

@@ -13,7 +13,7 @@ from __future__ import annotations
 from dataclasses import replace
 from operator import itemgetter
 
-from rayft.graph.cypher.effects import is_random
+from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan, children
 from rayft.graph.cypher.planner.access_paths.access import best_access
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of

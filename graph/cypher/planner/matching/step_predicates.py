@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from rayft.graph.cypher.effects import is_random_condition
+from rayft.graph.cypher.algebra.effects import is_random_condition
 from rayft.graph.cypher.plan import EDGE, FROM, STEP
 from rayft.graph.cypher.planner.context import (
     all_of,

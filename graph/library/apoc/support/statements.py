@@ -11,12 +11,12 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Any
 
-from rayft.graph.cypher.literals import quoted_name
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution
 from rayft.graph.cypher.parser.lexer import tokenize
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.syntax import Mode
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.errors import CypherArgumentError, LimitError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.values.references import boxed

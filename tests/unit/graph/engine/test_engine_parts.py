@@ -10,11 +10,11 @@ from functools import cache
 import pytest
 from msgspec import msgpack
 
-from rayft.graph.cypher import division
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.operators import parts
 from rayft.graph.cypher.operators.gather import Task
 from rayft.graph.cypher.runtime.part_codec import pack_tree
+from rayft.graph.cypher.statements import division
 from rayft.graph.engine import Engine, QueryLimits
 from rayft.graph.errors import GraphError, LimitError
 from rayft.graph.remote_parts import run_task

@@ -15,8 +15,8 @@ from importlib import import_module
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher import explain
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.reports import explain
 from rayft.graph.cypher.rules import ends, rewrite, separate_aggregates, stages
 from rayft.graph.engine import Engine
 

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 from engine_support import Graph, plain
 
-from rayft.graph.cypher import effects
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra import effects
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.rules import ends, rewrite
 from rayft.graph.cypher.rules.walk import bottom_up

@@ -20,7 +20,7 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
-from rayft.graph.cypher import division
+from rayft.graph.cypher.statements import division
 from tests.make_request import Autocommit
 
 NODES = 600

@@ -16,7 +16,7 @@ from rayft.actors.database.databases.changes import AlterDatabase, encode_change
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.requests import ChangeDatabases
 from rayft.actors.tools.backup.upload import Uploader
-from rayft.graph.cypher.literals import shown
+from rayft.graph.cypher.syntax.literals import shown
 from tests.make_request import Autocommit
 
 ADDRESS = {"city": "Split", "lines": [["a", 1], None, 2.5], "more": {"none": None}}

@@ -13,7 +13,7 @@ from pytz import FixedOffset, timezone
 
 from rayft.actors.base.json_values import json_value
 from rayft.actors.tools.transfer.tables.spreadsheets import guarded, unguarded
-from rayft.graph.cypher.literals import cypher_name, literal, shown
+from rayft.graph.cypher.syntax.literals import cypher_name, literal, shown
 from rayft.graph.engine import Engine, Transaction
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.values.number_vectors import NumberVector

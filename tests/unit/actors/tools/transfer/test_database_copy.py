@@ -26,7 +26,7 @@ from rayft.actors.database.auth.authentication_settings import AuthenticationSet
 from rayft.actors.tools.transfer.cluster import Cluster
 from rayft.actors.tools.transfer.databases import source_graph
 from rayft.actors.tools.transfer.databases.source_schema import Schema, missing_schema, read_schema
-from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.syntax.literals import cypher_name
 
 NEO4J = os.environ.get("NEO4J", "")
 MORE_VALUES = {

@@ -15,7 +15,7 @@ from import_run import Command, command
 from neo4j.time import Date
 
 from rayft.actors.tools.transfer.tables import csv_blocks
-from rayft.graph.cypher.literals import shown
+from rayft.graph.cypher.syntax.literals import shown
 
 __all__ = ["command"]
 

@@ -18,7 +18,7 @@ from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
 from rayft.actors.tools.transfer.script_runner import ScriptRunner
 from rayft.actors.tools.transfer.tables.csv_writer import CsvWriter
 from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
-from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.engine import QueryLimits
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.values.number_vectors import NumberVector

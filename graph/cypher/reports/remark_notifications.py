@@ -12,9 +12,9 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from rayft.graph.cypher.analysis.remarks import Remark, hinted, placed_tokens
-from rayft.graph.cypher.literals import quoted_name
-from rayft.graph.cypher.nearest_names import nearest_name
-from rayft.graph.cypher.prepared import Prepared
+from rayft.graph.cypher.reports.nearest_names import nearest_name
+from rayft.graph.cypher.statements.prepared import Prepared
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.notifications import Notification, Position
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, UNIQUE, IndexInfo

@@ -14,14 +14,14 @@ from typing import Final, NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler import walk
-from rayft.graph.cypher.literals import cypher_name
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, tokenize
 from rayft.graph.cypher.planner.context import IndexUse
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import statistics_of
-from rayft.graph.cypher.prepared import Shape
 from rayft.graph.cypher.rules import rewrite_plan
+from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.cypher.syntax import Query
+from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import RANGE, TEXT

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from rayft.graph.cypher.literals import cypher_name, literal
 from rayft.graph.cypher.parser.lexer import TEXT_CHARS_MAX
+from rayft.graph.cypher.syntax.literals import cypher_name, literal
 from rayft.graph.errors import LimitError
 
 __all__ = ["GraphScript"]

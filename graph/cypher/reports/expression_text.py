@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterable
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.literals import cypher_name, shown
 from rayft.graph.cypher.plan import HIDDEN
+from rayft.graph.cypher.syntax.literals import cypher_name, shown
 
 __all__ = ["column_text", "expression_text", "label_term_text", "labels_text", "listed"]
 

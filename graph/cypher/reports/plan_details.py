@@ -10,11 +10,11 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.expression_text import column_text as name
-from rayft.graph.cypher.expression_text import expression_text as text
-from rayft.graph.cypher.expression_text import label_term_text, labels_text, listed
-from rayft.graph.cypher.literals import cypher_name
+from rayft.graph.cypher.reports.expression_text import column_text as name
+from rayft.graph.cypher.reports.expression_text import expression_text as text
+from rayft.graph.cypher.reports.expression_text import label_term_text, labels_text, listed
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV
+from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.storage.base.nested_values import dotted
 
 __all__ = ["INDEXED", "arrow", "details"]

@@ -20,7 +20,6 @@ from typing import Any
 from rayft.graph.cypher.analysis.analysis import Analysed
 from rayft.graph.cypher.codegen import Generated
 from rayft.graph.cypher.compiler import compile_plan, walk
-from rayft.graph.cypher.division import Division
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
@@ -32,6 +31,7 @@ from rayft.graph.cypher.rules.shareable_plans import batchable
 from rayft.graph.cypher.rules.steps import one_step
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures
+from rayft.graph.cypher.statements.division import Division
 from rayft.graph.cypher.syntax import Mode, Query, SchemaCommand
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.restricted.view import stored_root

@@ -20,8 +20,8 @@ from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.dataclass_fields import field_names
 from rayft.graph.cypher.functions.registry import find_function, is_known
+from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.storage.base.nested_values import top_keys_of
 
 __all__ = [

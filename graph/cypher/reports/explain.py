@@ -15,11 +15,11 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.compiler import walk
-from rayft.graph.cypher.literals import shown
 from rayft.graph.cypher.operators.profile import Measured, Profile
-from rayft.graph.cypher.plan_details import INDEXED, arrow, details
-from rayft.graph.cypher.plan_text import plan_text
+from rayft.graph.cypher.reports.plan_details import INDEXED, arrow, details
+from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV
+from rayft.graph.cypher.syntax.literals import shown
 from rayft.graph.storage.base.nested_values import dotted
 
 __all__ = ["describe", "outline"]

@@ -1,0 +1,1 @@
+"""What people are told about a statement: its plan, its notifications and missing indexes."""
