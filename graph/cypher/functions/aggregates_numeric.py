@@ -1,9 +1,9 @@
 """The numeric aggregates: sum, avg, stDev and stDevP.
 
 Sums of integers are exact: 64-bit accumulators while an upper bound of all partial sums says that
-they cannot overflow, Python integers from then on. Floats add in row
-order. Durations sum part by part. The deviation combines per-chunk means and squares (Chan,
-Golub, LeVeque 1979), which stays accurate where the sum of squares would not.
+they cannot overflow, Python integers from then on. ``sum`` adds floats in row order, and ``avg``
+with twice their digits. Durations sum part by part. The deviation combines per-chunk means and
+squares (Chan, Golub, LeVeque 1979), which stays accurate where the sum of squares would not.
 
 A plan may give ``sum`` and ``avg`` a second argument, which says how many rows each row stands for.
 """
@@ -14,6 +14,7 @@ from collections import Counter
 from collections.abc import Sequence
 from fractions import Fraction
 from functools import reduce
+from math import fsum, hypot, isfinite
 from operator import add
 from typing import Any
 
@@ -21,6 +22,7 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Duration
 
+from rayft.graph.cypher.functions import double_double
 from rayft.graph.cypher.functions.aggregates_state import (
     Aggregate,
     AggregateState,
@@ -56,7 +58,7 @@ _EXACT_FLOAT = 2**53
 class SumState(AggregateState):
     """Sums of each group, integers and floats apart, since a float anywhere makes the sum one.
 
-    ``precise``: floats are summed with more digits than they have, where the machine can.
+    ``precise``: the rounding errors of ``floats`` are kept, and the sums do not overflow.
     """
 
     __slots__ = (
@@ -64,6 +66,7 @@ class SumState(AggregateState):
         "counts",
         "duration_counts",
         "durations",
+        "errors",
         "exact",
         "float_counts",
         "floats",
@@ -75,7 +78,8 @@ class SumState(AggregateState):
         self.counts: IntArray = np.zeros(0, dtype=np.int64)
         self.float_counts: IntArray = np.zeros(0, dtype=np.int64)
         self.integers: IntArray = np.zeros(0, dtype=np.int64)
-        self.floats: npt.NDArray[Any] = np.zeros(0, np.longdouble if precise else np.float64)
+        self.floats: FloatArray = np.zeros(0)
+        self.errors: FloatArray | None = np.zeros(0) if precise else None
         # Python integers, by group, once ``bound`` no longer rules out an overflow.
         self.exact: dict[int, int] = {}
         self.bound = 0.0
@@ -101,21 +105,23 @@ class SumState(AggregateState):
         self.counts = grown(self.counts, group_count)
         np.add.at(self.counts, groups, weights)
         if vector.kind is Kind.FLOAT:
-            with np.errstate(all="ignore"):
-                products = vector.data.astype(self.floats.dtype) * weights
-            self._add_floats(groups, group_count, products)
+            self._add_floats(groups, group_count, vector.data, weights)
         elif vector.kind is Kind.INT and _magnitude(vector.data * 1.0 * weights) < SAFE_SUM:
             self._add_integers(groups, group_count, vector.data * weights)
         else:
-            for group, value, weight in zip(
-                groups.tolist(), boxed(vector), weights.tolist(), strict=True
+            values, float_rows = boxed(vector), []
+            for row, (group, value, weight) in enumerate(
+                zip(groups.tolist(), values, weights.tolist(), strict=True)
             ):
                 if type(value) is int:
                     self.exact[group] = self.exact.get(group, 0) + value * weight
                 elif type(value) is float:
-                    self._add_floats(np.array([group]), group_count, np.array([value * weight]))
+                    float_rows.append(row)
                 else:
                     self._add_duration(group, value, weight, name)
+            if float_rows:
+                floats = np.array([values[row] for row in float_rows])
+                self._add_floats(groups[float_rows], group_count, floats, weights[float_rows])
 
     def _add_duration(self, group: int, value: Any, times: int, name: str) -> None:
         if not isinstance(value, Duration):
@@ -138,17 +144,34 @@ class SumState(AggregateState):
         for group, value in zip(groups.tolist(), data.tolist(), strict=True):
             exact[group] = exact.get(group, 0) + value
 
-    def _add_floats(self, groups: IntArray, group_count: int, data: FloatArray) -> None:
+    def _add_floats(
+        self, groups: IntArray, group_count: int, data: FloatArray, weights: IntArray | None = None
+    ) -> None:
         self.floats = grown(self.floats, group_count)
         self.float_counts = grown(self.float_counts, group_count)
-        with np.errstate(all="ignore"):
-            if self.floats.dtype == data.dtype:
-                np.add.at(self.floats, groups, data)
-            elif group_count == 1:
-                self.floats[0] += data.sum(dtype=np.longdouble)
-            else:
-                np.add.at(self.floats, groups, data.astype(np.longdouble))
         add_counts(self.float_counts, groups)
+        with np.errstate(all="ignore"):
+            if self.errors is None:
+                np.add.at(self.floats, groups, data if weights is None else data * weights)
+                return
+            self.errors = grown(self.errors, group_count)
+            if not max(data.max(), -data.min()) < double_double.MAGNITUDE_MAX:
+                data = self._add_extremes(groups, data, weights)
+            if weights is not None:
+                data, lost = double_double.two_product(data, weights.astype(np.float64))
+                np.add.at(self.errors, groups, lost)
+            double_double.add_to_groups(self.floats, self.errors, groups, data)
+
+    def _add_extremes(
+        self, groups: IntArray, data: FloatArray, weights: IntArray | None
+    ) -> FloatArray:
+        """Add NaN, the infinities and huge floats. Returns the data with zeros in their place."""
+        ordinary, finite = np.abs(data) < double_double.MAGNITUDE_MAX, np.isfinite(data)
+        np.add.at(self.floats, groups[~finite], data[~finite])
+        for row in np.flatnonzero(finite & ~ordinary).tolist():  # these are whole numbers
+            group, weight = int(groups[row]), 1 if weights is None else int(weights[row])
+            self.exact[group] = self.exact.get(group, 0) + int(data[row]) * weight
+        return np.where(ordinary, data, 0.0)
 
     def _add_mixed(self, groups: IntArray, group_count: int, values: list[Any], name: str) -> None:
         integer_rows: list[int] = []
@@ -181,7 +204,14 @@ class SumState(AggregateState):
                     f"Invalid input for function `{name}()`: it cannot mix Numbers and Durations."
                 )
             return duration
-        return float(integer) + self.floats[group].item() if floating else integer
+        if not floating:
+            return integer
+        rounded = self.floats[group].item()
+        if not isfinite(rounded):
+            return rounded
+        if self.errors is None:
+            return float(integer) + rounded
+        return integer + Fraction(rounded) + Fraction(self.errors[group].item())
 
 
 def _magnitude(data: IntArray) -> float:
@@ -261,16 +291,11 @@ class AverageAggregate(SumAggregate):
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, SumState)
         counts = grown(state.counts, group_count)[:group_count]
-        if (
-            not state.durations
-            and not state.exact
-            and not (len(state.integers) and len(state.floats))
-        ):
-            sums = grown(state.floats if len(state.floats) else state.integers, group_count)
-            if len(state.floats) or (np.abs(sums) < _EXACT_FLOAT).all():
-                with np.errstate(all="ignore"):
-                    means = (sums[:group_count] / np.maximum(counts, 1)).astype(np.float64)
-                return Vector(Kind.FLOAT, means, None if counts.all() else counts > 0)
+        integers = grown(state.integers, group_count)[:group_count]
+        if not state.durations and not state.exact and (np.abs(integers) < _EXACT_FLOAT).all():
+            divisors = np.maximum(counts, 1.0)
+            means = _means(state, integers, divisors) if len(state.floats) else integers / divisors
+            return Vector(Kind.FLOAT, means, None if counts.all() else counts > 0)
         results: list[Any] = []
         for group, count in enumerate(counts.tolist()):
             if not count:
@@ -291,10 +316,22 @@ class AverageAggregate(SumAggregate):
         types = set(map(type, values))
         if types == {int}:
             return sum(values) / len(values)
-        if types == {float}:
-            with np.errstate(all="ignore"):
-                return float(np.add.reduce(values, dtype=np.longdouble) / len(values))
+        if types == {float} and hypot(*values) < double_double.MAGNITUDE_MAX:
+            total = fsum(values)
+            return double_double.quotient(total, fsum([*values, -total]), len(values))
         return Aggregate.of_values(self, values)
+
+
+def _means(state: SumState, integers: IntArray, counts: FloatArray) -> FloatArray:
+    """The averages of groups with floats, and with sums of ``integers`` that floats can hold."""
+    assert state.errors is not None
+    size = len(counts)
+    sums, errors = grown(state.floats, size)[:size], grown(state.errors, size)[:size]
+    with np.errstate(all="ignore"):
+        if len(state.integers):
+            sums, lost = double_double.two_sum(sums, integers)
+            errors = errors + lost
+        return np.where(np.isfinite(sums), double_double.quotient(sums, errors, counts), sums)
 
 
 class AverageOfSumsAggregate(AverageAggregate):

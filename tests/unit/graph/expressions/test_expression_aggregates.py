@@ -76,6 +76,15 @@ TABLE = [
     ("stDev", [], None),
     ("avg", [0.1, 0.2, 0.3], 0.2),
     ("avg", [1, 2.5], 1.75),
+    ("avg", [1e25, 3.0, -1e25], 1.0),
+    ("avg", [2**62 + 1, -(2.0**62)], 0.5),
+    ("avg", [1.7e308] * 3, 1.7e308),
+    ("avg", [1e308, 1e308, -1e308, -1e308, 2.5], 0.5),
+    ("avg", [5e-324] * 3, 5e-324),
+    ("avg", [1e308, 1e308, -math.inf], -math.inf),
+    ("avg", [1, math.inf], math.inf),
+    ("avg", [math.inf, 1.0, -math.inf], math.nan),
+    ("avg", [1.0, math.nan], math.nan),
     ("avg", [Duration(months=3 * 10**12)] * 3, Duration(months=3 * 10**12)),
     (
         "sum",
@@ -364,3 +373,22 @@ def test_integers_keep_their_groups_in_every_kind_of_table(seed):
         keys = zip(*columns, strict=True)
         assert groups.tolist() == [numbers.setdefault(key, len(numbers)) for key in keys]
         assert count == len(numbers)
+
+
+@pytest.mark.parametrize("weighted", [False, True])
+@pytest.mark.parametrize("group_count", [1, 7, 300])
+@pytest.mark.parametrize("scales", [[1.0], [1e-200, 1e200], [1e308, 1.0]], ids=str)
+def test_an_average_is_the_nearest_float_on_every_processor(scales, group_count, weighted):
+    rng, average = Random(1), make_aggregate("avg", False)
+    state, values = average.create(), [[] for _ in range(group_count)]
+    for _ in range(60):
+        groups = [rng.randrange(group_count) for _ in range(50)]
+        data = [rng.uniform(-1, 1) / 3 * scales[group % len(scales)] for group in groups]
+        weights = [rng.randint(1, 5) if weighted else 1 for _ in groups]
+        arguments = [tighten(data), tighten(weights)][: 1 + weighted]
+        average.update(state, np.array(groups), group_count, arguments)
+        for group, value, weight in zip(groups, data, weights, strict=True):
+            values[group] += [value] * weight
+    exact = list(map(statistics.mean, values))
+    assert boxed(average.finish(state, group_count)) == exact
+    assert list(map(average.of_values, values)) == exact
