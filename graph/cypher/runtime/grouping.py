@@ -279,12 +279,25 @@ class _Coder:
         whole = (np.abs(data) < 2.0**63) & (np.floor(data) == data) & present
         nan = np.isnan(data) & present
         others = present & ~whole & ~nan
-        codes = np.empty(len(data), dtype=np.int64)
-        codes[whole] = self._of(Kind.INT).assign(data[whole].astype(np.int64))
-        codes[others] = self._of(Kind.FLOAT).assign(data[others].view(np.int64))
-        for rows, key in ((nan, NAN_KEY), (~present, None)):
-            if rows.any():
-                codes[rows] = self.others[key]
+        codes, before = np.empty(len(data), dtype=np.int64), self.count
+        parts = (
+            (whole, self._of(Kind.INT), data[whole].astype(np.int64)),
+            (others, self._of(Kind.FLOAT), data[others].view(np.int64)),
+        )
+        single = [(rows, key) for rows, key in ((nan, NAN_KEY), (~present, None)) if rows.any()]
+        for rows, table, values in parts:
+            codes[rows] = table.assign(values)
+        for rows, key in single:
+            codes[rows] = self.others[key]
+        if self.count - before < 2 or whole.all() or others.all():
+            return codes
+        # Each table has counted its new values in turn, and not in the order of the rows.
+        first, is_first = first_rows(codes, before, self.count), np.zeros(len(data), np.bool_)
+        is_first[first], is_new = True, codes >= before
+        codes[is_new] = is_first.cumsum().take(first).take(codes[is_new] - before) + (before - 1)
+        for rows, table, values in parts:
+            table.recode(values[is_first[rows]], codes[rows & is_first])
+        self.others.update((key, codes.item(rows.argmax())) for rows, key in single)
         return codes
 
     def _typed(self, codes: IntegerCodes, vector: Vector) -> IntArray:
@@ -367,8 +380,7 @@ class Grouper:
         groups, after = self.assign(keys, length)
         if after == before:
             return np.zeros(0, dtype=np.int64)
-        rows = first_rows(groups, before, after)
-        return rows if (rows[1:] > rows[:-1]).all() else np.sort(rows)
+        return first_rows(groups, before, after)
 
     def _remember(self, keys: Sequence[Vector], groups: IntArray, before: int) -> None:
         size = sum([_CODED_KEY_BYTES if _is_coded(key) else _KEY_BYTES for key in keys])

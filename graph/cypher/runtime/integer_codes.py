@@ -112,6 +112,13 @@ class IntegerCodes:
         values, codes = self.entries()
         self.restore(change(values), codes)
 
+    def recode(self, values: IntArray, codes: IntArray) -> None:
+        """Give other codes to some integers that have one."""
+        if self._table is None:
+            self._few.update(zip(values.tolist(), codes.tolist(), strict=True))
+        else:
+            self._table[self._slots(values)] = codes + 1
+
     def restore(self, values: IntArray, codes: IntArray) -> None:
         """Replace all entries by some distinct integers with their codes."""
         self._few.clear()
