@@ -10,7 +10,7 @@ every message). So
 * everything is written in the oldest form that can say it. What only a newer one can say, a new
   kind of log entry for instance, is refused until the format is raised (``require``), so a snapshot
   and a log that have nothing new in them can be read by the last release, and one can go back;
-* servers talk only to the last release (``OLDEST_PEER``), but open the data of every format. The
+* servers talk only to recent releases (``OLDEST_PEER``), but open the data of every format. The
   first entry that a leader adds to an older log raises its format.
 
 A server that cannot read the format in force is told so by the others, and ends with that advice.
@@ -83,7 +83,7 @@ _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
 NEWEST = 6
-# The format of the last release, 0.4.0. Servers and gateways talk to no older one.
+# The format of release 0.4.0. Servers and gateways talk to no older one.
 OLDEST_PEER = 5
 
 # From here on element ids have the long form.
@@ -146,7 +146,7 @@ def outdated_text(newest: int, in_force: int) -> str:
 
 
 def skipped_text(older_server: int) -> str:
-    """Why a server cannot join a running cluster of a release before the last, and what to do."""
+    """Why a server cannot join a running cluster of an old release, and what to do."""
     return (
         f"server {older_server} runs a release before 0.4.0, which this version does not talk to. "
         "Upgrade all servers to 0.4.0 first; or stop all of them, install this version on every "

@@ -26,7 +26,8 @@ from running import ROOT, SERVERS, Command, Commands, connect, eventually, value
 
 pytestmark = [pytest.mark.cluster, pytest.mark.extended]
 
-LAST_RELEASE = "c253b57c"
+LAST_RELEASE = "71248172"
+OLDEST_PEER = "c253b57c"
 EARLIER_RELEASES = ("ee5872e", "f5bc10c", "4560a8f")
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 WRITERS = 3
@@ -122,7 +123,9 @@ def place(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Installati
         yield place
 
 
-@pytest.mark.parametrize("place", [LAST_RELEASE], indirect=True)
+@pytest.mark.parametrize(
+    "place", [LAST_RELEASE, pytest.param(OLDEST_PEER, marks=pytest.mark.slow)], indirect=True
+)
 @pytest.mark.timeout(600)  # two wheels are built and installed, and each host starts twice
 def test_rolling_upgrade(place: Installation, tmp_path: Path) -> None:
     wheel = build_wheel(copy_of_checkout(tmp_path / "source"))
