@@ -71,7 +71,7 @@ def _atomic(name: str, arguments: str, text: str, change: Callable[..., Any]) ->
 def _sum(old: Any, number: float) -> Any:
     if type(old) not in (int, float):
         raise ValueError(f"the property must be a number but was {type_name(old)}.")
-    total = old + number
+    total = old + type(old)(number)  # as in APOC, the property keeps its type
     if type(total) is int and not -(2**63) <= total < 2**63:
         raise OverflowError("the result is too large for an Integer.")
     return total

@@ -26,6 +26,8 @@ def graph() -> Graph:
     ("call", "key", "new"),
     [
         ("add(p, 'age', 10, 5)", "age", 50),
+        ("add(p, 'age', 1.0)", "age", 41),
+        ("subtract(p, 'age', 1.9)", "age", 39),
         ("subtract(p, 'age', 10)", "age", 30),
         ("concat(p, 'name', 'iam', 5)", "name", "William"),
         ("insert(p, 'children', 2, 'Mary')", "children", ["Anne", "Sam", "Mary", "Paul"]),
@@ -40,7 +42,7 @@ def test_an_atomic_change_returns_both_values(graph, call, key, new):
     old = graph.value(read)
     query = f"MATCH (p:Person) CALL apoc.atomic.{call} YIELD oldValue, newValue "
     assert graph.value(query + "RETURN [oldValue, newValue]") == [old, new]
-    assert graph.value(read) == new
+    assert repr(graph.value(read)) == repr(new)
 
 
 def test_each_row_sees_the_change_of_the_row_before(graph):
