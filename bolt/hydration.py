@@ -54,6 +54,7 @@ from rayft.bolt.versions import Dialect
 from rayft.graph.values import UUID, Node, NumberVector, Path, Relationship
 from rayft.graph.values.element_ids import database_of, node_element_id
 from rayft.graph.values.points import checked_coordinates
+from rayft.graph.values.temporal.values import date_time_of_instant, named_zone
 
 __all__ = ["graph_hook", "packer_for", "parameter_hook", "unreadable"]
 
@@ -377,12 +378,23 @@ def _native(seconds: int) -> datetime:
     return datetime(1970, 1, 1) + timedelta(seconds=seconds)
 
 
+def _corrects(exact: datetime, by_pytz: datetime) -> bool:
+    """Whether ``pytz``, which knows only the years from 1901 to 2037, has a wrong offset.
+
+    It also rounds local mean time to minutes. That stays, since ``neo4j.time`` needs it so.
+    """
+    offset = exact.utcoffset()
+    return offset != by_pytz.utcoffset() and offset is not None and not offset.seconds % 60
+
+
 def _read_datetime_zone(seconds: int, nanoseconds: int, name: str) -> DateTime:
     if (fixed := _named_offset(name)) is not None:
         return _read_datetime(seconds, nanoseconds, fixed)
     more, nanoseconds = divmod(nanoseconds, _NANOS)
     local = _named_zone(name).fromutc(_native(seconds + more))
-    offset = local.utcoffset()
+    offset, zone = local.utcoffset(), named_zone(name)
+    if _corrects(zone.fromutc(_native(seconds + more).replace(tzinfo=zone)), local):
+        return date_time_of_instant((seconds + more) * _NANOS + nanoseconds, zone)
     return _read_local_datetime(
         seconds + more + offset.days * _DAY_SECONDS + offset.seconds, nanoseconds, local.tzinfo
     )
@@ -396,6 +408,9 @@ def _read_datetime_zone_legacy(seconds: int, nanoseconds: int, name: str) -> Dat
     more, nanoseconds = divmod(nanoseconds, _NANOS)
     zone, moment = _named_zone(name), _native(seconds + more)
     local = zone.normalize(zone.localize(moment, is_dst=False))
+    passes = [moment.replace(tzinfo=named_zone(name), fold=fold) for fold in (0, 1)]
+    if _corrects(later := max(passes, key=datetime.timestamp), local):
+        return _read_datetime_zone(round(later.timestamp()), nanoseconds, name)
     skipped = (local.replace(tzinfo=None) - moment) // timedelta(seconds=1)
     return _read_local_datetime(seconds + more + skipped, nanoseconds, local.tzinfo)
 

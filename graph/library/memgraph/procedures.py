@@ -23,6 +23,7 @@ from rayft.graph.library.memgraph.schemas import SCHEMAS
 from rayft.graph.library.memgraph.searching import SEARCHING
 from rayft.graph.library.procedures.schema_commands import schema_write_set
 from rayft.graph.rights import Right
+from rayft.graph.values.temporal.values import named_zone
 
 __all__ = ["HIDDEN", "MEMGRAPH_PROCEDURES"]
 
@@ -335,9 +336,9 @@ def _seconds(unit: str) -> float:
     return _UNITS[unit]
 
 
-def _zone(name: str) -> Any:
+def _zone(name: str) -> datetime.tzinfo:
     try:
-        return pytz.timezone(name)
+        return named_zone(pytz.timezone(name).zone)  # pytz finds a name in any case
     except pytz.UnknownTimeZoneError:
         raise ValueError(f"There is no time zone {name}.") from None
 
@@ -361,7 +362,8 @@ def format_time(call: Call, time: int, unit: str, pattern: str, zone: str) -> It
 def parse_time(call: Call, text: str, unit: str, pattern: str, zone: str) -> Iterator[Any]:
     moment = datetime.datetime.strptime(text, pattern)
     if moment.tzinfo is None:
-        moment = _zone(zone).localize(moment)
+        passes = [moment.replace(tzinfo=_zone(zone), fold=fold) for fold in (0, 1)]
+        moment = max(passes, key=datetime.datetime.timestamp)  # standard time, if clocks change
     yield (int(moment.timestamp() // _seconds(unit)),)
 
 

@@ -52,6 +52,7 @@ from rayft.graph.values import UUID, NumberVector
 from rayft.graph.values.temporal.values import (
     named_zone,
     offset_seconds,
+    pytz_variant,
 )
 
 __all__ = ["decode_value", "encode_value", "read_value", "write_value"]
@@ -361,7 +362,6 @@ def _pytz_variant(zone: Any, ordinal: int, ticks: int, offset_seconds: int) -> t
         instant = datetime.fromordinal(max(ordinal, 1)) + timedelta(
             seconds=ticks // 1_000_000_000 - offset_seconds
         )
-        variant: tzinfo = zone.fromutc(instant).tzinfo
+        return pytz_variant(zone, instant, timedelta(seconds=offset_seconds))
     except (OverflowError, ValueError):
         return zone  # type: ignore[no-any-return]
-    return variant

@@ -51,6 +51,7 @@ __all__ = [
     "named_zone",
     "offset_seconds",
     "offset_text",
+    "pytz_variant",
     "temporal_text",
     "time_key",
     "whole_zone",
@@ -63,6 +64,7 @@ NANOS_PER_SECOND = 1_000_000_000
 NANOS_PER_DAY = 86_400 * NANOS_PER_SECOND
 UNIX_EPOCH_ORDINAL = 719_163  # proleptic Gregorian ordinal of 1970-01-01
 _LIKE_MAX = 3_652_058  # ordinal of 9999-12-30
+_PYTZ_YEAR_MAX = 2037
 OFFSET_SECONDS_MAX = 18 * 3600
 UTC: native.tzinfo = native.UTC
 _FIXED_ZONES = (native.timezone, type(pytz.FixedOffset(1)))
@@ -200,11 +202,24 @@ def date_time_of_instant(nanos: int, zone: native.tzinfo | None) -> DateTime:
         offset = moved.utcoffset()
         assert offset is not None
         if moved.fold and isinstance(zone, ZoneInfo):
-            zone = pytz.timezone(zone.key).fromutc(utc).tzinfo
+            zone = pytz_variant(pytz.timezone(zone.key), utc, offset)
         seconds = offset.days * 86_400 + offset.seconds
         days, ticks = divmod(nanos + seconds * NANOS_PER_SECOND, NANOS_PER_DAY)
         ordinal = days + UNIX_EPOCH_ORDINAL
     return DateTime.combine(date_of_ordinal(ordinal), time_of_ticks(ticks, zone))
+
+
+def pytz_variant(zone: Any, utc: native.datetime, offset: native.timedelta) -> native.tzinfo:
+    """The object that a zone of ``pytz`` has for the offset that is in force at an instant.
+
+    The tables of ``pytz`` end with 2037, so a later offset is looked for in that year.
+    """
+    local = zone.fromutc(utc)
+    if utc.year > _PYTZ_YEAR_MAX and local.utcoffset() != offset:
+        months = (zone.fromutc(native.datetime(_PYTZ_YEAR_MAX, m, 1)) for m in range(1, 13))
+        local = next((each for each in months if each.utcoffset() == offset), local)
+    variant: native.tzinfo = local.tzinfo
+    return variant
 
 
 def whole_zone(zone: native.tzinfo) -> native.tzinfo:
