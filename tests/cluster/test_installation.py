@@ -39,7 +39,9 @@ def expected() -> set[str]:
         return {path.relative_to(folder).as_posix() for path in folder.glob(pattern)}
 
     files = (
-        below(ROOT, "actors/database/gateway/page/*") | below(ROOT / "rayft", "*.py") | {"py.typed"}
+        below(ROOT, "actors/database/gateway/page/**/*.*")
+        | below(ROOT / "rayft", "*.py")
+        | {"py.typed"}
     )
     files |= below(ROOT / "rayft", "former/**/*.py")
     for top in ("actors", "bolt", "graph"):

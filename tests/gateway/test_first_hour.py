@@ -157,7 +157,7 @@ def test_a_sample_is_connected(page: Any, db: rayft.Database, script: str, piece
     counts = [[label, facts["count"]] for label, facts in db.schema().labels.items()]
     rows = page.evaluate(
         """async (counts) => {
-            const { Sample } = await import('/browser/sample.js');
+            const { Sample } = await import('/browser/graph/sample.js');
             return (await new Sample('neo4j', new Map(counts)).grow(40)).map(([one]) => one._value);
         }""",
         counts,

@@ -100,7 +100,7 @@ def test_a_mistake_is_marked_while_one_types(page: Any, typed: str, word: str, r
     ],
 )
 def test_what_is_unfinished_or_has_no_plan_is_no_mistake(page: Any, typed: str) -> None:
-    find = "async (text) => (await import('/browser/mistakes.js')).findMistake(text)"
+    find = "async (text) => (await import('/browser/query/mistakes.js')).findMistake(text)"
     assert page.evaluate(find, typed) is None
 
 
@@ -313,7 +313,7 @@ def test_nodes_never_overlap_and_fill_the_canvas(
 ) -> None:
     least_gap, aspect = page.evaluate(
         """async ([count, length, hubs]) => {
-            const { arrange } = await import('/browser/layout.js');
+            const { arrange } = await import('/browser/picture/layout.js');
             const nodes = Array.from({ length: count }, (_, i) => ({ radius: i % 7 ? 30 : 60 }));
             const links = Array.from({ length }, (_, i) => [i % hubs, (i + 1) % count]);
             const steps = arrange(nodes, links, 1000, 400);

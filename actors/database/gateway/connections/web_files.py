@@ -7,8 +7,10 @@ would not fit those of a newer version.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from functools import cache
 from importlib import resources
+from importlib.resources.abc import Traversable
 
 __all__ = ["page_files", "web_file"]
 
@@ -57,7 +59,13 @@ def web_file(path: str, accept: str) -> tuple[str, dict[str, str]] | None:
 
 @cache
 def page_files() -> dict[str, str]:
-    """Read the page's files, which are few and small, into a dictionary by name."""
-    folder = resources.files("rayft.actors.database.gateway").joinpath("page")
-    found = (file for file in folder.iterdir() if file.name.rpartition(".")[2] in _TYPES)
-    return {file.name: file.read_text("utf-8") for file in found}
+    """Read the page's files, which are few and small, into a dictionary by relative path."""
+    return dict(_files_below(resources.files("rayft.actors.database.gateway") / "page", ""))
+
+
+def _files_below(folder: Traversable, prefix: str) -> Iterator[tuple[str, str]]:
+    for entry in folder.iterdir():
+        if entry.is_dir():
+            yield from _files_below(entry, f"{prefix}{entry.name}/")
+        elif entry.name.rpartition(".")[2] in _TYPES:
+            yield prefix + entry.name, entry.read_text("utf-8")

@@ -1,16 +1,16 @@
 // The frame of the page: views by the address behind "#", who is logged in, and what went wrong.
 
-import { QueryFailed, ServerLost, chosen, logOut } from "./api.js";
-import { ChangesView } from "./changes_view.js";
-import { ClusterView } from "./cluster_view.js";
-import { choice, chooseAtFirst, databaseList, isBranch, newMenu } from "./databases.js";
-import { button, h } from "./dom.js";
-import { GraphView } from "./graph_view.js";
-import { ImportView } from "./import_view.js";
-import { QueryView } from "./query_view.js";
-import { SchemaView } from "./schema_view.js";
-import { findServers, loginForm, pageAt, recognise, session } from "./session.js";
-import { StatisticsView } from "./statistics_view.js";
+import { ChangesView } from "./changes/changes_view.js";
+import { chosen, logOut, QueryFailed, ServerLost } from "./client/api.js";
+import { choice, chooseAtFirst, databaseList, isBranch, newMenu } from "./client/databases.js";
+import { findServers, loginForm, pageAt, recognise, session } from "./client/session.js";
+import { ClusterView } from "./cluster/cluster_view.js";
+import { button, h } from "./common/dom.js";
+import { GraphView } from "./graph/graph_view.js";
+import { ImportView } from "./import/import_view.js";
+import { QueryView } from "./query/query_view.js";
+import { SchemaView } from "./schema/schema_view.js";
+import { StatisticsView } from "./statistics/statistics_view.js";
 
 const main = document.getElementById("main");
 const notice = document.getElementById("notice");
@@ -66,7 +66,7 @@ function tell(error) {
 
 async function show() {
   const name = Object.hasOwn(views, location.hash.slice(1)) ? location.hash.slice(1) : "query";
-  for (const link of links.children) {
+  for (const link of links.querySelectorAll("a")) {
     if (link.hash === `#${name}`) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
   }

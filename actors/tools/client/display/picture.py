@@ -8,6 +8,7 @@ the network, and it works in a saved notebook, too.
 from __future__ import annotations
 
 import json
+import posixpath
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -30,7 +31,7 @@ _VALUE_CHARS_MAX: Final = 200
 _LABELS_MAX: Final = 1_000
 
 _POLICY: Final = "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'"
-_IMPORT: Final = re.compile(r'^import (\{[^}]*\}) from "\./([\w.]+)";$', re.MULTILINE)
+_IMPORT: Final = re.compile(r'^import (\{[^}]*\}) from "([\w./]+)";$', re.MULTILINE)
 _EXPORT: Final = re.compile(r"^export ((?:async )?(?:function\*?|class|const) (\w+))", re.MULTILINE)
 _COMMENT: Final = re.compile(r"^\s*(//.*|/\*[\s\S]*?\*/)$", re.MULTILINE)
 
@@ -103,12 +104,15 @@ def _script() -> str:
     scopes: dict[str, str] = {}
 
     def add(name: str) -> None:
-        text = page_files()[name]
-        for _, imported in _IMPORT.findall(text):
+        def binding(statement: re.Match[str]) -> str:
+            imported = posixpath.normpath(posixpath.join(posixpath.dirname(name), statement[2]))
             if imported not in scopes:
                 add(imported)
+            return f'const {statement[1]} = modules["{imported}"];'
+
+        text = page_files()[name]
         exported = ",".join(found for _, found in _EXPORT.findall(text))
-        body = _EXPORT.sub(r"\1", _IMPORT.sub(r'const \1 = modules["\2"];', text))
+        body = _EXPORT.sub(r"\1", _IMPORT.sub(binding, text))
         scopes[name] = (
             f'modules["{name}"] = (() => {{\n{_compact(body)}\nreturn {{{exported}}};}})();'
         )

@@ -1,0 +1,85 @@
+// The conflicts of a branch, and the buttons that merge, reset and drop it after a question.
+
+import { ask, ON_SYSTEM, readAll } from "../client/api.js";
+import { choose, parentOf, refreshDatabases, reopen } from "../client/databases.js";
+import { counted, plain, text } from "../client/values.js";
+import { confirmed } from "../common/dialogs.js";
+import { button, h } from "../common/dom.js";
+import { tableCard } from "../common/table.js";
+import { valueView } from "../common/value_view.js";
+
+const CONFLICTS = `SHOW BRANCH CONFLICTS $name
+YIELD entity, id, labels, name, reason, kind, key, base, parent, branch`;
+
+/** What stands in the way of a merge. `key` and `values` (base, parent, branch) are typed. */
+export async function conflictsOf(branch) {
+  return (await readAll(CONFLICTS, { name: branch }, ON_SYSTEM)).map((row) => {
+    const [entity, id, labels, name, reason, kind] = row.map(plain);
+    return { entity, id, labels, name, reason, kind, key: row[6], values: row.slice(7) };
+  });
+}
+
+export function conflictsCard(conflicts, total, branch) {
+  const cells = ({ entity, labels, key, name, reason, values }) => [
+    `${labels?.map((label) => `:${label}`).join("") || entity} ${key._value ? text(key) : ""}`,
+    name ?? "",
+    ...values.map((value) => valueView(value)),
+    reason,
+  ];
+  const heads = ["Which", "Name", "Was", `In ${parentOf(branch)}`, "In the branch", "Reason"];
+  const part = conflicts.length < total ? `The first ${conflicts.length} of ` : "";
+  return tableCard(part + counted(total, "conflict"), heads, conflicts.map(cells));
+}
+
+/** What becomes of each kind of conflict if `side` wins, as sentences. */
+function outcomes(conflicts, side, parent) {
+  const [winner, loser] = side === "BRANCH" ? ["the branch", parent] : [parent, "the branch"];
+  const deletion = (deleter) =>
+    deleter === side
+      ? `What ${winner} has deleted stays deleted, with the changes and relationships that ${loser} gave it.`
+      : `What ${loser} has deleted is kept, as ${winner} has it.`;
+  const outcomeOf = ({ kind, entity }) =>
+    ({
+      property: `A property that both have set gets the value of ${winner}.`,
+      deletedInParent: deletion("PARENT"),
+      deletedInBranch: deletion("BRANCH"),
+      duplicate:
+        entity === "node"
+          ? `Two nodes with one key become one node, with the labels, properties and relationships of both, and the values of ${winner}. If the node of ${loser} is older than the branch, it stays apart, with the key that it has in ${winner}.`
+          : `Of two relationships with one key, that of ${loser} is deleted. If it is older than the branch, it stays, with the key that it has in ${winner}.`,
+      schema: `An index or a constraint that both have defined is as in ${winner}.`,
+      constraint:
+        "The merged data would break a constraint. The merge is refused until that is corrected.",
+    })[kind];
+  const sentences = [...Map.groupBy(conflicts, outcomeOf)].map(
+    ([sentence, own]) => `${counted(own.length, "conflict")}: ${sentence}`,
+  );
+  return [...sentences, "All other changes of both sides are kept."];
+}
+
+export function branchButtons(name, conflicts) {
+  const parent = parentOf(name);
+  const action = (title, question, statement, { details = [], after = reopen } = {}) =>
+    button(title, async () => {
+      if (!(await confirmed(question, title, details))) return;
+      await ask(statement, { name }, ON_SYSTEM);
+      await refreshDatabases();
+      after();
+    });
+  const merge = `Merge ${name} into ${parent}?`;
+  const keeping = (side, winner) =>
+    action(`Merge, ${winner} wins`, merge, `MERGE BRANCH $name ON CONFLICT KEEP ${side}`, {
+      details: outcomes(conflicts, side, parent),
+    });
+  return h(
+    "div",
+    { class: "bar end" },
+    conflicts.length
+      ? [keeping("BRANCH", "the branch"), keeping("PARENT", parent)]
+      : action("Merge", merge, "MERGE BRANCH $name"),
+    action("Reset", `Discard all changes of ${name}?`, "RESET BRANCH $name"),
+    action("Drop", `Delete ${name} for good?`, "DROP BRANCH $name", {
+      after: () => choose(parent),
+    }),
+  );
+}

@@ -1,0 +1,120 @@
+// Which database or branch the page shows, and the list in the header with which the user chooses another.
+//
+// The choice stands in the page's address as ?db=name, so it survives a reload and can be sent on.
+
+import { askForName } from "../common/dialogs.js";
+import { fill, h } from "../common/dom.js";
+import { ask, chosen, inOrder, ON_SYSTEM, QueryFailed } from "./api.js";
+
+// A longer list is of no use to a person, who can name any database with :use.
+const LISTED_MAX = 500;
+const NAMES = `SHOW DATABASES YIELD name, type WHERE type <> 'system'
+RETURN DISTINCT name ORDER BY name LIMIT ${LISTED_MAX + 1}`;
+const BRANCHES = `SHOW BRANCHES YIELD name ORDER BY name LIMIT ${LISTED_MAX + 1}`;
+
+/** Dispatches "change" when another database has been chosen. */
+export const choice = new EventTarget();
+export const databaseList = h("select", {
+  "aria-label": "Database",
+  hidden: true,
+  onchange: () => choose(databaseList.value),
+});
+
+let listed = [];
+let branches = [];
+const unlessOvertaken = inOrder();
+
+/** Whether this is the name of a branch, such as neo4j@trial. That of a past state has a colon. */
+export const isBranch = (name) => /@[^:]*$/.test(name);
+
+/** The database that a branch or a past state belongs to. */
+export const parentOf = (name) => name.split("@")[0];
+
+/** The menu in the header that creates a database or a branch, and goes to it. */
+export const newMenu = h(
+  "select",
+  { "aria-label": "New", onchange: create },
+  ["New…", "Database", "Branch"].map((kind, place) => h("option", { hidden: !place }, kind)),
+);
+
+async function create() {
+  const parent = newMenu.value === "Branch" ? parentOf(chosen.database) : "";
+  newMenu.selectedIndex = 0;
+  const statement = parent ? "CREATE BRANCH $name FROM $parent" : "CREATE DATABASE $name";
+  await askForName(`New ${parent ? `branch of ${parent}` : "database"}`, "Create", async (name) => {
+    await ask(statement, { name, parent }, ON_SYSTEM);
+    await refreshDatabases();
+    choose(await findDatabase(parent ? `${parent}@${name}` : name));
+  });
+}
+
+/** Has all views show the chosen database anew. */
+export const reopen = () => {
+  choice.dispatchEvent(new Event("change"));
+};
+
+/** Chooses the database in the page's address if the user has it, and else one that they have. */
+export async function chooseAtFirst() {
+  const wanted = new URLSearchParams(location.search).get("db");
+  await refreshDatabases();
+  const found = wanted && (await findDatabase(wanted));
+  chosen.database = found || (await findDatabase("")) || listed[0] || "system";
+  showChoice(Boolean(found));
+  if (wanted && !found) return `There is no database "${wanted}". This is "${chosen.database}".`;
+  return "";
+}
+
+/** The name of the database that is called `name`, or of the home database for "". */
+export async function findDatabase(name, signal) {
+  const [, database, position] = name.match(/^(.*)(@[^@]*:[^@]*)$/) ?? [];
+  if (position) {
+    const found = await findDatabase(database, signal);
+    return found && found + position;
+  }
+  const statement = `SHOW ${name ? "DATABASE $name" : "HOME DATABASE"} YIELD name`;
+  const [row] = await ask(statement, { name }, { ...ON_SYSTEM, signal });
+  return row?.name;
+}
+
+/** Sends all further queries to a database. */
+export function choose(name) {
+  const isNew = name !== chosen.database;
+  chosen.database = name;
+  showChoice(true);
+  if (isNew) reopen();
+}
+
+/** Reads the list of databases and branches again. */
+export async function refreshDatabases() {
+  const names = async (statement) => (await ask(statement, {}, ON_SYSTEM)).map((row) => row.name);
+  // During a rolling upgrade, a server that knows no branches may get the request.
+  const known = (error) => (error instanceof QueryFailed ? branches : Promise.reject(error));
+  const lists = await unlessOvertaken(Promise.all([names(NAMES), names(BRANCHES).catch(known)]));
+  if (!lists) return;
+  [listed, branches] = lists;
+  fillList();
+}
+
+function showChoice(inAddress) {
+  const address = new URL(location.href);
+  if (inAddress) address.searchParams.set("db", chosen.database);
+  else address.searchParams.delete("db");
+  history.replaceState(null, "", address);
+  fillList();
+}
+
+function fillList() {
+  const first = [listed, branches].flatMap((list) => list.slice(0, LISTED_MAX));
+  const names = [...new Set([...first, chosen.database])];
+  const option = (name) => h("option", { value: name }, name);
+  fill(
+    databaseList,
+    names.filter((name) => !isBranch(name)).map(option),
+    names.some(isBranch) &&
+      h("optgroup", { label: "Branches" }, names.filter(isBranch).map(option)),
+    Math.max(listed.length, branches.length) > LISTED_MAX &&
+      h("option", { disabled: true }, "For the others, run :use name"),
+  );
+  databaseList.value = chosen.database;
+  databaseList.hidden = names.length < 2;
+}

@@ -1,0 +1,110 @@
+// A value for the eye: written as in Cypher and coloured by its type, so that the text "1" and the
+// number 1 differ. A long value is abbreviated, says so, and has a button that shows all of it.
+
+import { quoted } from "../client/cypher.js";
+import { button, fill, h } from "./dom.js";
+
+const ABBREVIATED = { items: 12, firstItems: 3 };
+const WHOLE = { items: Infinity };
+// A value of at most so many characters stays on one line.
+const SHORT_CHARACTERS = 28;
+
+/** The element for a typed value, which shows at most so many `characters` of it at first. */
+export function valueView(typed, characters = 300) {
+  const parts = [];
+  let [length, isCut] = [0, false];
+  for (const [kind, piece] of tokens(typed, ABBREVIATED)) {
+    const room = characters - length;
+    length += piece.length;
+    isCut ||= kind === "omitted" || piece.length > room;
+    if (piece.length > room) {
+      if (kind === "string") parts.push(h("span", { class: kind }, piece.slice(0, room)));
+      parts.push(h("span", { class: "omitted" }, "…"));
+      break;
+    }
+    const isShort = piece.length <= SHORT_CHARACTERS;
+    parts.push(kind ? h("span", { class: isShort ? `${kind} short` : kind }, piece) : piece);
+  }
+  const element = h("div", { class: `value ${length > SHORT_CHARACTERS ? "long" : "short"}` });
+  element.style.setProperty("--length", `${length}ch`);
+  const toggle = (title, action) => [" ", button(title, action, { class: "link short" })];
+  const showPart = () => fill(element, parts, isCut && toggle("Show all", showAll));
+  const showAll = () =>
+    fill(
+      element,
+      h("div", { class: "all", tabindex: "0" }, literal(typed)),
+      toggle("Show less", showPart),
+    );
+  showPart();
+  return element;
+}
+
+/** The whole value as Cypher writes it. */
+function literal(typed) {
+  return Array.from(tokens(typed, WHOLE), ([, piece]) => piece).join("");
+}
+
+/** The text of a value in pieces, each as [its class in the style sheet or "", its text]. */
+function* tokens({ $type: type, _value: value }, limits) {
+  if (type === "Null") yield ["null", "null"];
+  else if (type === "String") yield ["string", JSON.stringify(value)];
+  else if (type === "Integer" || type === "Float") yield ["number", value];
+  else if (type === "Boolean") yield ["keyword", String(value)];
+  else if (type === "List") yield* listTokens(value, limits);
+  else if (type === "Map") yield* mapTokens(value, limits);
+  else if (type === "Path") yield* pathTokens(value, limits);
+  else if (type === "Node") yield* entityTokens("()", value._labels, value._properties, limits);
+  else if (type === "Relationship")
+    yield* entityTokens("[]", [value._type], value._properties, limits);
+  else if (type === "Vector") {
+    yield* listTokens(
+      value.coordinates.map((_value) => ({ $type: "Float", _value })),
+      limits,
+    );
+  } else yield ["function", String(value)]; // times, durations, points, bytes
+}
+
+function* listTokens(items, limits) {
+  const shown = items.length > limits.items ? items.slice(0, limits.firstItems) : items;
+  yield ["", "["];
+  for (const [index, item] of shown.entries()) {
+    if (index) yield ["", ", "];
+    yield* tokens(item, limits);
+  }
+  if (shown !== items) {
+    yield ["", ", "];
+    yield ["omitted", `… ${(items.length - shown.length).toLocaleString()} more`];
+  }
+  yield ["", "]"];
+}
+
+function* mapTokens(map, limits) {
+  yield ["", "{"];
+  for (const [index, [key, item]] of Object.entries(map).entries()) {
+    yield ["", `${index ? ", " : ""}${quoted(key)}: `];
+    yield* tokens(item, limits);
+  }
+  yield ["", "}"];
+}
+
+function* entityTokens(brackets, names, properties, limits) {
+  const [open, close] = brackets;
+  yield ["", open];
+  for (const name of names) yield ["label", `:${quoted(name)}`];
+  if (Object.keys(properties).length) {
+    if (names.length) yield ["", " "];
+    yield* mapTokens(properties, limits);
+  }
+  yield ["", close];
+}
+
+function* pathTokens(steps, limits) {
+  for (const [index, step] of steps.entries()) {
+    const isLink = step.$type === "Relationship";
+    const isForward =
+      isLink && step._value._start_node_element_id === steps[index - 1]._value._element_id;
+    if (isLink) yield ["", isForward ? "-" : "<-"];
+    yield* tokens(step, limits);
+    if (isLink) yield ["", isForward ? "->" : "-"];
+  }
+}

@@ -1,0 +1,253 @@
+// The canvas of a graph: it arranges and paints the nodes, and takes the pointer and the keys.
+
+import { download, h } from "../common/dom.js";
+import { circleOf, curveOf, draw, pointOn } from "./graph_drawing.js";
+import { arrange, SCALE_MAX, separate } from "./layout.js";
+
+const MARGIN_PX = 10;
+const HINT_PX = 18; // the room below the picture for the hint to zoom
+const WORK_MS = 30; // how long arranging may keep the browser from other work
+const MOVE_MS = 300;
+const KEYS =
+  "Arrow keys choose a node. Enter shows its neighbours, and Delete hides it. + and - zoom, and 0 shows all.";
+
+const darkTheme = matchMedia("(prefers-color-scheme: dark)");
+darkTheme.addEventListener("change", () => {
+  for (const canvas of document.querySelectorAll("canvas"))
+    canvas.dispatchEvent(new Event("theme"));
+});
+
+export class GraphCanvas {
+  chosen = null; // a node or a relationship
+  found = null; // the set of nodes that a search has found
+
+  #nodes = [];
+  #links = [];
+  #view = { x: 0, y: 0, scale: 1 };
+  #fits = true; // the view follows the picture, until the user moves it
+  #arrangedFor = null; // the size of the canvas for which the nodes were placed
+  #arrangement = 0; // counts arrangements, so that a later one ends an earlier one
+  #frame = 0;
+
+  /** `actions` has the functions choose(entity or null), expand(node) and hide(node). */
+  constructor(actions) {
+    this.actions = actions;
+    this.canvas = h("canvas", {
+      tabindex: "0",
+      role: "img",
+      "aria-description": KEYS,
+      "aria-busy": "true",
+      ontheme: () => this.paint(),
+      onkeydown: (event) => this.#onKey(event),
+      ondblclick: (event) => actions.expand(this.#nodeAt(event)),
+    });
+    this.hint = h("p", { class: "hint" });
+    this.element = h("div", { class: "picture" }, this.canvas, this.hint);
+    this.#listenToPointer();
+    new ResizeObserver(() => this.#onResize()).observe(this.element);
+  }
+
+  /** Shows these nodes and links. They are arranged anew unless `keepPlaces` is set. */
+  show(nodes, links, { keepPlaces = false } = {}) {
+    [this.#nodes, this.#links] = [nodes, links];
+    const sizes = `${nodes.length} nodes and ${links.length} relationships`;
+    this.canvas.setAttribute("aria-label", `Graph of ${sizes}`);
+    if (keepPlaces && !this.canvas.hasAttribute("aria-busy")) this.paint();
+    else this.#arrange();
+  }
+
+  /** Paints before the browser's next frame. */
+  paint() {
+    this.#frame ||= requestAnimationFrame(() => {
+      this.#frame = 0;
+      if (!this.canvas.clientWidth || this.#nodes.some((node) => node.x === undefined)) return;
+      if (this.#fits) this.#view = this.#fittingView();
+      const [nodes, links, chosen] = [this.#nodes, this.#links, this.chosen];
+      const omitted = draw(
+        this.canvas,
+        { nodes, links, chosen, marked: this.#marked() },
+        this.#view,
+      );
+      this.hint.textContent = omitted.length ? `Zoom in for ${omitted.join(" and ")}.` : "";
+    });
+  }
+
+  /** Brings the whole graph into sight. */
+  fit() {
+    this.#fits = true;
+    this.paint();
+  }
+
+  zoom(factor, at = { x: this.canvas.clientWidth / 2, y: this.canvas.clientHeight / 2 }) {
+    const { x, y, scale } = this.#view;
+    const grown = Math.min(Math.max(scale * factor, 0.02), 4) / scale;
+    this.#view = {
+      scale: scale * grown,
+      x: at.x - (at.x - x) * grown,
+      y: at.y - (at.y - y) * grown,
+    };
+    this.#fits = false;
+    this.paint();
+  }
+
+  savePicture() {
+    this.canvas.toBlob((blob) => download("graph.png", blob));
+  }
+
+  /** What stands out: the nodes that a search found, or the chosen node and its neighbours. */
+  #marked() {
+    if (this.found || !this.chosen?.labels) return this.found;
+    const own = this.#links.filter((link) => [link.source, link.target].includes(this.chosen));
+    if (!own.length) return null;
+    return new Set(own.flatMap((link) => [link, link.source, link.target]));
+  }
+
+  // ----------------------------------------------------------------- places
+
+  get #room() {
+    const { clientWidth: width, clientHeight: height } = this.element;
+    return { width: width - 2 * MARGIN_PX, height: height - 2 * MARGIN_PX - HINT_PX };
+  }
+
+  async #arrange() {
+    const number = (this.#arrangement += 1);
+    const [nodes, room] = [this.#nodes, this.#room];
+    this.canvas.setAttribute("aria-busy", "true");
+    this.#arrangedFor = room.width > 0 && room.height > 0 ? room : null;
+    if (!this.#arrangedFor) return; // it is not on the page yet
+    const indexOf = new Map(nodes.map((node, index) => [node, index]));
+    const pairs = this.#links
+      .filter((link) => link.lane === 0)
+      .map((link) => [indexOf.get(link.source), indexOf.get(link.target)]);
+    const steps = arrange(nodes, pairs, room.width, room.height);
+    let step;
+    for (let pauseAt = performance.now() + WORK_MS; !(step = steps.next()).done; ) {
+      if (performance.now() < pauseAt) continue;
+      this.hint.textContent = "Arranging the nodes…";
+      await new Promise((resolve) => setTimeout(resolve));
+      if (number !== this.#arrangement) return;
+      pauseAt = performance.now() + WORK_MS;
+    }
+    await this.#moveTo(nodes, step.value, number);
+  }
+
+  /** Moves the nodes to their places, slowly enough for the eye to follow a small graph. */
+  async #moveTo(nodes, places, number) {
+    const isCalm = matchMedia("(prefers-reduced-motion)").matches || this.#links.length > 2_000;
+    const starts = nodes.map((node, index) => ({
+      ...(node.x === undefined ? places[index] : node),
+    }));
+    const begun = isCalm || nodes[0]?.x === undefined ? -Infinity : performance.now();
+    for (let share = 0; share < 1; ) {
+      share = Math.min((performance.now() - begun) / MOVE_MS, 1);
+      nodes.forEach((node, index) => {
+        node.x = starts[index].x * (1 - share) + places[index].x * share;
+        node.y = starts[index].y * (1 - share) + places[index].y * share;
+      });
+      this.fit();
+      await new Promise(requestAnimationFrame);
+      if (number !== this.#arrangement) return;
+    }
+    this.canvas.removeAttribute("aria-busy");
+  }
+
+  #onResize() {
+    const { clientWidth: width, clientHeight: height } = this.element;
+    if (!width) return;
+    this.canvas.width = width * devicePixelRatio;
+    this.canvas.height = height * devicePixelRatio;
+    const [room, before] = [this.#room, this.#arrangedFor];
+    const differs = (side) => Math.abs(room[side] / before[side] - 1) > 0.05;
+    if (!before || (this.#fits && (differs("width") || differs("height")))) this.#arrange();
+    this.paint();
+  }
+
+  #fittingView() {
+    const looped = new Set(this.#links.filter((l) => l.start === l.end).map((l) => l.source));
+    const reach = (node) => node.radius + (looped.has(node) ? 45 : 0);
+    const extent = (axis) => {
+      const low = Math.min(...this.#nodes.map((node) => node[axis] - reach(node)));
+      const high = Math.max(...this.#nodes.map((node) => node[axis] + reach(node)));
+      return this.#nodes.length ? [(low + high) / 2, high - low] : [0, 1];
+    };
+    const [[x, wide], [y, high], { width, height }] = [extent("x"), extent("y"), this.#room];
+    const scale = Math.min(width / wide, height / high, SCALE_MAX);
+    return { scale, x: MARGIN_PX + width / 2 - x * scale, y: MARGIN_PX + height / 2 - y * scale };
+  }
+
+  // ----------------------------------------------------------------- pointer and keys
+
+  #listenToPointer() {
+    let drag = null;
+    const listen = (name, listener) =>
+      this.canvas.addEventListener(name, listener, { passive: false });
+    listen("pointerdown", (event) => {
+      this.canvas.setPointerCapture(event.pointerId);
+      drag = { node: this.#nodeAt(event), x: event.clientX, y: event.clientY, moved: false };
+    });
+    listen("pointermove", (event) => {
+      if (drag) this.#drag(drag, event);
+      else this.canvas.title = this.#nodeAt(event)?.caption ?? "";
+    });
+    listen("pointerup", (event) => {
+      if (drag && !drag.moved) this.actions.choose(drag.node ?? this.#linkAt(event));
+      drag = null;
+    });
+    listen("pointercancel", () => (drag = null));
+    listen("wheel", (event) => {
+      // Among several results the wheel scrolls the page, until the picture is clicked.
+      if (document.activeElement !== this.canvas && !event.ctrlKey && !event.metaKey) return;
+      event.preventDefault();
+      this.zoom(Math.exp(-event.deltaY / 400), { x: event.offsetX, y: event.offsetY });
+    });
+  }
+
+  #drag(drag, { clientX, clientY }) {
+    const [x, y] = [clientX - drag.x, clientY - drag.y];
+    if (!drag.moved && Math.hypot(x, y) < 4) return;
+    Object.assign(drag, { x: clientX, y: clientY, moved: true });
+    this.#fits = false;
+    const [moved, scale] = drag.node ? [drag.node, this.#view.scale] : [this.#view, 1];
+    moved.x += x / scale;
+    moved.y += y / scale;
+    const others = this.#nodes.filter((node) => node !== drag.node && node.x !== undefined);
+    if (drag.node) separate([drag.node, ...others]);
+    this.paint();
+  }
+
+  #onKey(event) {
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    const step = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
+    const node = this.chosen?.labels ? this.chosen : null;
+    const nodes = this.#nodes;
+    if (step) this.actions.choose(nodes.at((nodes.indexOf(node) + step) % nodes.length) ?? null);
+    else if (event.key === "Enter") this.actions.expand(node);
+    else if (event.key === "Delete") this.actions.hide(node);
+    else if (event.key === "+") this.zoom(1.3);
+    else if (event.key === "-") this.zoom(1 / 1.3);
+    else if (event.key === "0") this.fit();
+    else return;
+    event.preventDefault();
+  }
+
+  #nodeAt({ offsetX, offsetY }) {
+    const isHit = ({ x, y, radius }) => Math.hypot(x - offsetX, y - offsetY) <= radius;
+    return this.#nodes.find((node) => isHit(circleOf(node, this.#view))) ?? null;
+  }
+
+  /** The relationship nearest to the pointer, if one is within a few pixels. */
+  #linkAt({ offsetX, offsetY }) {
+    let nearest = { link: null, distance: 7 };
+    for (const link of this.#links) {
+      const curve = curveOf(link, this.#view);
+      const [start, , , end] = curve.points;
+      const steps = Math.min(Math.ceil(Math.hypot(end.x - start.x, end.y - start.y) / 6) + 12, 200);
+      for (let step = 0; step <= steps; step += 1) {
+        const { x, y } = pointOn(curve, step / steps);
+        const distance = Math.hypot(x - offsetX, y - offsetY);
+        if (distance < nearest.distance) nearest = { link, distance };
+      }
+    }
+    return nearest.link;
+  }
+}

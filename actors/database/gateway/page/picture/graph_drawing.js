@@ -1,0 +1,256 @@
+// Paints a graph on a canvas: circles with captions, and arrows with types.
+//
+// Everything is computed in pixels of the screen, so that no text gets too small to read. A text
+// without room is left out, and `draw` says so.
+
+import { CHANGE_STYLES } from "./label_styles.js";
+import { Grid } from "./layout.js";
+
+const FONT_PX_MIN = 9;
+const TYPE_FONT_PX = 10;
+const CAPTION_RADIUS_PX_MIN = 11;
+// A type that more relationships in sight have would hide the picture, and is not written.
+const LINKS_OF_TYPE_MAX = 60;
+const FADED = 0.15;
+
+const font = (pixels) => `${pixels}px system-ui, sans-serif`;
+
+/** The circle of a node on the screen. `view` is {x, y, scale}: where the origin is, and the zoom. */
+export const circleOf = (node, view) => ({
+  x: node.x * view.scale + view.x,
+  y: node.y * view.scale + view.y,
+  radius: node.radius * view.scale,
+});
+
+/**
+ * Paints `scene`: {nodes, links, chosen, marked}. If `marked` is a set, what is not in it fades.
+ * Returns a list of what had no room, such as "captions".
+ */
+export function draw(canvas, { nodes, links, chosen, marked }, view) {
+  const context = canvas.getContext("2d");
+  const style = getComputedStyle(canvas);
+  const [text, line, panel, accent] = ["--text", "--graph-line", "--panel", "--accent"].map(
+    (name) => style.getPropertyValue(name).trim(),
+  );
+  const { clientWidth: width, clientHeight: height } = canvas;
+  const inSight = ({ x, y, radius = 0 }) =>
+    x > -radius && y > -radius && x < width + radius && y < height + radius;
+  context.setTransform(canvas.width / width, 0, 0, canvas.height / height, 0, 0);
+  Object.assign(context, { fillStyle: panel, textAlign: "center", textBaseline: "middle" });
+  context.fillRect(0, 0, width, height);
+
+  const isFaded = (entity) => marked && !marked.has(entity);
+  const curves = links.map((link) => ({ link, ...curveOf(link, view) }));
+  const inFront = curves.filter(({ link }) => !isFaded(link));
+  // Many lines are paler, so that they do not merge into a surface. So are those that only pass by.
+  const paleness = (count) => Math.min(Math.max(Math.sqrt(100 / count), 0.08), 1);
+  const endsInSight = ({ points }) => inSight(points[0]) || inSight(points[3]);
+  const [front, back] = [paleness(inFront.filter(endsInSight).length), paleness(curves.length)];
+  for (const curve of [...curves.filter(({ link }) => isFaded(link)), ...inFront]) {
+    const { link } = curve;
+    const alpha = isFaded(link) ? FADED * back : endsInSight(curve) ? front : back;
+    context.globalAlpha = link === chosen ? 1 : link.isOther && !marked ? alpha * 0.6 : alpha;
+    const change = CHANGE_STYLES[link.change];
+    context.strokeStyle = context.fillStyle =
+      link === chosen ? accent : (change?.colour ?? link.colour ?? line);
+    context.lineWidth = link === chosen ? 3 : link.isOther || view.scale < 0.6 ? 1 : 1.5;
+    if (change) context.lineWidth += 1;
+    context.setLineDash(change?.dashes ?? []);
+    drawCurve(context, curve, view.scale);
+  }
+  context.setLineDash([]);
+
+  const omitted = new Set();
+  const circles = nodes.map((node) => ({ node, ...circleOf(node, view) })).filter(inSight);
+  const typed = inFront.filter((curve) => inSight(pointOn(curve, 0.5)));
+  Object.assign(context, { globalAlpha: 1, fillStyle: text, strokeStyle: panel, lineWidth: 5 });
+  const allTyped = drawTypes(context, typed, circles);
+  for (const circle of circles) {
+    context.globalAlpha = isFaded(circle.node) ? 0.35 : 1;
+    drawCircle(context, circle, circle.node === chosen && text);
+    if (circle.radius < CAPTION_RADIUS_PX_MIN) omitted.add("captions");
+    else if (!drawCaption(context, circle)) omitted.add("whole captions");
+    if (CHANGE_STYLES[circle.node.change]?.sign) drawChange(context, circle, { text, panel });
+  }
+  context.globalAlpha = 1;
+  if (omitted.has("captions")) omitted.delete("whole captions");
+  return allTyped ? [...omitted] : [...omitted, "all relationship types"];
+}
+
+/** A relationship on the screen, as the four points of a cubic Bézier curve. */
+export function curveOf({ source, target, lane, bundle }, view) {
+  const [from, to] = [circleOf(source, view), circleOf(target, view)];
+  if (source === target) {
+    const angle = -Math.PI / 2 + (lane * 2 * Math.PI) / Math.max(bundle.length, 4);
+    const at = (turn, reach) => ({
+      x: from.x + Math.cos(angle + turn) * (from.radius + reach * view.scale),
+      y: from.y + Math.sin(angle + turn) * (from.radius + reach * view.scale),
+    });
+    return { points: [at(-0.45, 0), at(-0.55, 55), at(0.55, 55), at(0.45, 1)], isLoop: true };
+  }
+  const [x, y] = [to.x - from.x, to.y - from.y];
+  const length = Math.hypot(x, y) || 1;
+  // Several relationships between two nodes bend to both sides.
+  const lanes = Math.min(20, 110 / bundle.length) * Math.min(view.scale, 1.5);
+  const bend = (lane - (bundle.length - 1) / 2) * lanes * (source.id < target.id ? 1 : -1);
+  const control = (share) => ({
+    x: from.x + x * share - (y / length) * bend,
+    y: from.y + y * share + (x / length) * bend,
+  });
+  const free = (length - from.radius - to.radius) / length / 3;
+  const [first, second] = [1, 2].map((third) => control(from.radius / length + third * free));
+  return { points: [towards(from, first, 0), first, second, towards(to, second, 1)] };
+}
+
+/** The point at `share` (0 to 1) of a curve. */
+export function pointOn({ points }, share) {
+  const [a, b, c, d] = points;
+  const rest = 1 - share;
+  const mix = (axis) =>
+    rest ** 3 * a[axis] +
+    3 * rest * share * (rest * b[axis] + share * c[axis]) +
+    share ** 3 * d[axis];
+  return { x: mix("x"), y: mix("y") };
+}
+
+/** The point `gap` outside a circle, in the direction of `aim`. */
+function towards(circle, aim, gap) {
+  const share = (circle.radius + gap) / (Math.hypot(aim.x - circle.x, aim.y - circle.y) || 1);
+  return { x: circle.x + (aim.x - circle.x) * share, y: circle.y + (aim.y - circle.y) * share };
+}
+
+function drawCurve(context, { points: [start, first, second, tip] }, scale) {
+  context.beginPath();
+  context.moveTo(start.x, start.y);
+  if (scale < 0.25)
+    context.lineTo(tip.x, tip.y); // neither bends nor arrowheads could be seen
+  else context.bezierCurveTo(first.x, first.y, second.x, second.y, tip.x, tip.y);
+  context.stroke();
+  if (scale < 0.25) return;
+  const angle = Math.atan2(tip.y - second.y, tip.x - second.x);
+  const size = Math.min(4 + 5 * scale, 11);
+  context.beginPath();
+  context.moveTo(tip.x, tip.y);
+  for (const side of [0.4, -0.4]) {
+    context.lineTo(tip.x - size * Math.cos(angle + side), tip.y - size * Math.sin(angle + side));
+  }
+  context.fill();
+}
+
+/** Writes each type where it covers no node and no other type. Returns whether all had room. */
+function drawTypes(context, curves, circles) {
+  const counts = new Map();
+  for (const { link } of curves) counts.set(link.type, (counts.get(link.type) ?? 0) + 1);
+  Object.assign(context, { font: font(TYPE_FONT_PX), lineJoin: "round" });
+  const taken = new Grid(Math.max(...circles.map((circle) => circle.radius), 10) + TYPE_FONT_PX);
+  for (const circle of circles) taken.add(circle);
+  const isFree = (dot) =>
+    taken.near(dot).every(({ x, y, radius }) => Math.hypot(x - dot.x, y - dot.y) > radius + 5);
+  const written = curves.filter((curve) => {
+    if (counts.get(curve.link.type) > LINKS_OF_TYPE_MAX) return false;
+    const [start, , , end] = curve.points;
+    const angle = curve.isLoop ? 0 : Math.atan((end.y - start.y) / (end.x - start.x || 1e-9));
+    const { type, change } = curve.link;
+    const words = change ? `${CHANGE_STYLES[change].sign} ${type}` : type;
+    const width = context.measureText(words).width;
+    // The text is taken as a row of dots.
+    const count = Math.ceil(width / 8);
+    const dotsAround = ({ x, y }) =>
+      Array.from({ length: count + 1 }, (_, index) => {
+        const along = (index / count - 0.5) * width;
+        return { x: x + along * Math.cos(angle), y: y + along * Math.sin(angle), radius: 5 };
+      });
+    const middles = [0.5, 0.44, 0.62, 0.38, 0.74, 0.26].map((share) => pointOn(curve, share));
+    const leavesArrowhead = (dot) => Math.hypot(dot.x - end.x, dot.y - end.y) > 9;
+    const fits = (dot) => isFree(dot) && leavesArrowhead(dot);
+    const middle = middles.find((point) => dotsAround(point).every(fits));
+    if (!middle) return false;
+    for (const dot of dotsAround(middle)) taken.add(dot);
+    context.save();
+    context.translate(middle.x, middle.y);
+    context.rotate(angle);
+    context.strokeText(words, 0, 0);
+    context.fillText(words, 0, 0);
+    context.restore();
+    return true;
+  });
+  return written.length === curves.length;
+}
+
+function drawCircle(context, { node, x, y, radius }, ringColour) {
+  context.beginPath();
+  context.arc(x, y, radius, 0, 2 * Math.PI);
+  context.fillStyle = node.colour;
+  context.fill();
+  if (!ringColour) return;
+  Object.assign(context, { lineWidth: 3, strokeStyle: ringColour });
+  context.stroke();
+}
+
+/** Marks a changed node with a ring in the line of its change, and with a badge for its sign. */
+function drawChange(context, { node, x, y, radius }, { text, panel }) {
+  const { sign, colour, dashes } = CHANGE_STYLES[node.change];
+  const ring = radius + Math.min(radius * 0.2, 4);
+  Object.assign(context, { lineWidth: Math.min(radius * 0.15, 2.5), strokeStyle: colour });
+  context.setLineDash(dashes);
+  context.beginPath();
+  context.arc(x, y, ring, 0, 2 * Math.PI);
+  context.stroke();
+  context.setLineDash([]);
+  const size = Math.min(Math.max(radius * 0.33, 5), 11);
+  const [badgeX, badgeY] = [x + ring * Math.SQRT1_2, y - ring * Math.SQRT1_2];
+  context.beginPath();
+  context.arc(badgeX, badgeY, size, 0, 2 * Math.PI);
+  context.fillStyle = text;
+  context.fill();
+  Object.assign(context, { fillStyle: panel, font: `bold ${font(Math.round(size * 1.7))}` });
+  context.fillText(sign, badgeX, badgeY + 0.5);
+}
+
+/** Writes a caption in the largest font in which it fits. Returns false if it had to be cut. */
+function drawCaption(context, { node, x, y, radius }) {
+  let pixels = Math.round(Math.min(Math.max(radius * 0.42, 10), 15)) + 1;
+  let wrapped;
+  do {
+    pixels -= 1;
+    context.font = font(pixels);
+    wrapped = wrap(context, node.caption, radius, pixels);
+  } while (!wrapped.isWhole && pixels > FONT_PX_MIN);
+  context.fillStyle = "#fff";
+  wrapped.lines.forEach((line, index, { length }) => {
+    context.fillText(line, x, y + (index - (length - 1) / 2) * pixels * 1.15 + 0.5);
+  });
+  return wrapped.isWhole;
+}
+
+/** A caption as lines that fit into a circle. An ellipsis stands where it is cut. */
+function wrap(context, caption, radius, pixels) {
+  const words = caption.trim().split(/\s+/);
+  const linesMax = Math.max(Math.floor((1.45 * radius) / (1.15 * pixels)), 1);
+  let lines = [];
+  for (let count = 1; count <= linesMax; count += 1) {
+    const fits = (line, index) => {
+      const height = (Math.abs(index - (count - 1) / 2) * 1.15 + 0.3) * pixels;
+      return context.measureText(line).width <= 2 * Math.sqrt(radius ** 2 - height ** 2) - 2;
+    };
+    lines = [words[0]];
+    for (const word of words.slice(1)) {
+      const longer = `${lines.at(-1)} ${word}`;
+      if (lines.length === count || fits(longer, lines.length - 1))
+        lines[lines.length - 1] = longer;
+      else lines.push(word);
+    }
+    if (lines.every(fits)) return { lines, isWhole: true };
+    if (count === Math.min(linesMax, words.length)) {
+      return { lines: lines.map((line, index) => cutToFit(line, (short) => fits(short, index))) };
+    }
+  }
+  return { lines };
+}
+
+function cutToFit(line, fits) {
+  if (fits(line)) return line;
+  const letters = [...line].slice(0, 30);
+  while (letters.length > 1 && !fits(`${letters.join("")}…`)) letters.pop();
+  return `${letters.join("")}…`;
+}

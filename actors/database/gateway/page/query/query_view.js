@@ -1,0 +1,267 @@
+// The view "Query": the editor, the sidebar, and a frame for each run with the newest on top.
+
+import { ask, chosen, run } from "../client/api.js";
+import { catalog, refreshCatalog } from "../client/catalog.js";
+import { databaseOf, quoted, statements } from "../client/cypher.js";
+import { refreshDatabases } from "../client/databases.js";
+import { session } from "../client/session.js";
+import { counted, shorten } from "../client/values.js";
+import { askForName } from "../common/dialogs.js";
+import { button, fill, h } from "../common/dom.js";
+import { runCommand } from "./commands.js";
+import { Editor } from "./editor.js";
+import { EXAMPLE, QUERIES } from "./example.js";
+import { indexOf, offsetIn } from "./mistakes.js";
+import { resultView } from "./result_view.js";
+import { Sidebar } from "./sidebar.js";
+
+// Older frames are removed, because each holds its rows in memory.
+const FRAMES_MAX = 20;
+const PROFILED_ROWS_MAX = 100_000;
+// Memgraph's statement lasts as long as its connection, and each request has one of its own.
+const USE_DATABASE = /^USE\s+DATABASE\s+(\S+)$/i;
+
+export class QueryView {
+  #running = new AbortController(); // ends the statements of the latest run
+  // Gives up the unread rows of the latest result. They hold memory in the server, and one of the
+  // six connections that a browser opens to it.
+  #closeResult = () => {};
+  #state = {
+    parameters: {},
+    clear: () => fill(this.results, this.results.firstChild),
+  };
+
+  constructor() {
+    this.editor = new Editor(() => this.run());
+    this.sidebar = new Sidebar({
+      run: (query) => this.open(query),
+      edit: (query) => this.#edit(query),
+    });
+    this.runButton = button("Run", () => this.run(), { class: "primary", title: "Ctrl-Enter" });
+    this.stopButton = button("Stop", () => this.#running.abort(), { disabled: true });
+    this.history = h("select", { "aria-label": "Earlier queries", onchange: () => this.#recall() });
+    this.settings = h("span", { class: "faint" });
+    this.results = h("div", { class: "results" });
+    this.start = h("div");
+    const save = button("Save", () => this.#save(), { title: "Keep this query in the browser" });
+    const bar = h(
+      "div",
+      { class: "bar" },
+      this.runButton,
+      this.stopButton,
+      save,
+      this.history,
+      this.settings,
+    );
+    this.element = h(
+      "div",
+      { class: "query" },
+      this.sidebar.element,
+      h(
+        "div",
+        { class: "view" },
+        h("div", { class: "card" }, this.editor.element, bar),
+        this.start,
+        this.results,
+      ),
+    );
+    this.#listHistory();
+  }
+
+  async shown() {
+    this.editor.area.focus();
+    await this.#refresh();
+  }
+
+  /** Brings the sidebar up to date, and offers the example graph or its queries. */
+  async #refresh() {
+    await Promise.all([refreshDatabases(), refreshCatalog()]);
+    this.sidebar.refresh();
+    const queries = QUERIES.map(([title, query]) =>
+      button(title, () => this.open(query), { class: "chip" }),
+    );
+    const invitation = session.mayWrite && [
+      h(
+        "p",
+        {},
+        "Write a query above, drop your own files on this page, or begin with a small graph about the pioneers of computing.",
+      ),
+      h(
+        "div",
+        { class: "bar" },
+        button("Import files", () => (location.hash = "#import"), { class: "primary" }),
+        button("Load the example graph", () => this.#loadExample()),
+      ),
+    ];
+    const hasExample = catalog.labels.has("Work") && catalog.types.has("BUILDS_ON");
+    fill(
+      this.start,
+      !catalog.nodeCount &&
+        chosen.database !== "system" &&
+        h("div", { class: "card" }, h("h2", {}, "This database is empty"), invitation),
+      hasExample && h("div", { class: "bar" }, "Try:", queries),
+    );
+  }
+
+  async #loadExample() {
+    fill(this.start);
+    await ask(EXAMPLE);
+    await this.open(QUERIES[0][1]);
+  }
+
+  /** Puts a query into the editor, and runs it. */
+  async open(query) {
+    this.#edit(query);
+    await this.run();
+  }
+
+  #edit(query) {
+    this.editor.text = query;
+    this.editor.area.focus();
+  }
+
+  /** Runs the editor's statements in turn, up to the first that fails. Ends an earlier run. */
+  async run() {
+    const { text } = this.editor;
+    const all = statements(text);
+    if (!all.length) return;
+    this.#running.abort();
+    const running = new AbortController();
+    this.#running = running;
+    this.editor.text = text; // without the mark of an earlier error
+    this.editor.remember(text.trim());
+    this.#listHistory();
+    this.#setBusy(true);
+    const [used, badges] = [new Set(), h("span", { class: "databases" })];
+    const body = this.#newFrame(text.trim(), badges, running);
+    for (const [index, statement] of all.entries()) {
+      const database = databaseOf(statement.text) ?? chosen.database;
+      if (!statement.text.startsWith(":") || /^:(auto|schema)/i.test(statement.text)) {
+        used.add(database);
+      }
+      fill(
+        badges,
+        [...used].map((name) => h("span", { class: "kind", title: "Database" }, name)),
+      );
+      const waiting = h("p", { class: "outcome faint" }, `Running in ${database}…`);
+      if (all.length > 1)
+        body.append(h("pre", { class: "statement" }, shorten(statement.text, 300)));
+      body.append(waiting);
+      try {
+        waiting.replaceWith(await this.#execute(statement, database, running.signal));
+      } catch (error) {
+        waiting.replaceWith(failure(error, all.length - index - 1));
+        if (this.editor.text === text) this.#markError(error, statement);
+        break;
+      }
+    }
+    if (this.#running !== running) return;
+    if (/^:clear$/i.test(all.at(-1).text)) fill(this.results);
+    this.#setBusy(false);
+    this.#refresh().catch(() => {}); // the frame already shows what is wrong with the server
+  }
+
+  async #execute(statement, database, runSignal) {
+    this.#closeResult();
+    // Neo4j Browser wants :auto before a statement that commits by itself. Here all do.
+    const text = statement.text.replace(/^:auto\b/i, "     ").replace(USE_DATABASE, ":use $1");
+    if (text.startsWith(":")) return runCommand(text, this.#state, runSignal);
+    const { parameters } = this.#state;
+    const closing = new AbortController();
+    const signal = AbortSignal.any([runSignal, closing.signal]);
+    const begun = performance.now();
+    const result = await run(text, parameters, { counters: true, signal });
+    const milliseconds = performance.now() - begun;
+    // A profile comes after the last row.
+    const isProfile = /^\s*(CYPHER\s+\w+\s+)?PROFILE\b/i.test(text);
+    if (isProfile) await result.read(PROFILED_ROWS_MAX + 1);
+    const element = await resultView(result, milliseconds, signal, database);
+    if (isProfile && !result.complete) {
+      const note = `There is no plan, because the query returns more than ${counted(PROFILED_ROWS_MAX, "row")}. End it with RETURN count(*), or use EXPLAIN.`;
+      element.prepend(h("div", { class: "notes" }, h("p", {}, note)));
+    }
+    // The statements after one that failed must not run, even if it failed after its first rows.
+    if (result.error) throw result.error;
+    this.#closeResult = () => closing.abort();
+    return element;
+  }
+
+  #markError(error, statement) {
+    const offset = offsetIn(error);
+    if (offset === undefined || /^:(?!auto)/i.test(statement.text)) return;
+    this.editor.markError(indexOf(statement, offset));
+  }
+
+  /** Puts a frame for a run on top of the others, and returns the element for its results. */
+  #newFrame(text, badges, running) {
+    const body = h("div");
+    const fold = button(
+      "Fold",
+      () => {
+        body.hidden = !body.hidden;
+        fold.textContent = body.hidden ? "Unfold" : "Fold";
+      },
+      { class: "quiet" },
+    );
+    const close = () => {
+      running.abort();
+      frame.remove();
+    };
+    const head = h(
+      "div",
+      { class: "head" },
+      badges,
+      h("code", { title: shorten(text, 2_000) }, shorten(text.replace(/\s+/g, " "), 300)),
+      button("Edit", () => this.#edit(text), { class: "quiet", title: "Put into the editor" }),
+      fold,
+      button("×", close, { class: "quiet", "aria-label": "Close this result", title: "Close" }),
+    );
+    const frame = h("article", { class: "frame" }, head, body);
+    this.results.prepend(frame);
+    this.results.children[FRAMES_MAX]?.remove();
+    return body;
+  }
+
+  #setBusy(isBusy) {
+    if (isBusy) this.results.setAttribute("aria-busy", "true");
+    else this.results.removeAttribute("aria-busy");
+    this.runButton.disabled = isBusy;
+    this.stopButton.disabled = !isBusy;
+    const names = Object.keys(this.#state.parameters).map((name) => `$${quoted(name)}`);
+    this.settings.textContent = names.length ? `Parameters: ${names.join(", ")}` : "";
+  }
+
+  async #save() {
+    const query = this.editor.text.trim();
+    if (!query) return this.editor.area.focus();
+    const firstLine = query.split("\n")[0].replace(/^\/\/\s*/, "");
+    const save = (name) => this.sidebar.save(name, query);
+    await askForName("Save this query in the browser", "Save", save, shorten(firstLine, 60));
+  }
+
+  #listHistory() {
+    const options = this.editor.history.map((query, place) =>
+      h("option", { value: place }, shorten(query.replace(/\s+/g, " "), 80)),
+    );
+    this.history.replaceChildren(h("option", { value: "" }, "History"), ...options);
+  }
+
+  #recall() {
+    const query = this.editor.history[Number(this.history.value)];
+    if (this.history.value !== "" && query) this.#edit(query);
+    this.history.value = "";
+  }
+}
+
+/** An error's message. The line that it quotes does not wrap, so that the caret points right. */
+function failure(error, skipped) {
+  const message = error.name === "AbortError" ? "Stopped." : error.message;
+  const [, words = message, excerpt] = /^([^]*)\n(".*"\n *\^)$/.exec(message) ?? [];
+  return h(
+    "div",
+    { class: "outcome", role: "alert" },
+    h("p", { class: "error" }, words),
+    excerpt && h("pre", { class: "sideways" }, excerpt),
+    skipped > 0 && h("p", {}, `Not run: ${counted(skipped, "later statement")}.`),
+  );
+}

@@ -1,0 +1,149 @@
+// One result: as a graph, a table, JSON or a plan, with what is known of it, and files to save.
+
+import { counted } from "../client/values.js";
+import { button, fill, fullScreenButton, h, tabs } from "../common/dom.js";
+import { resultTable } from "../common/table.js";
+import { GraphPanel } from "../picture/graph_panel.js";
+import { json, save } from "./export.js";
+import { planTree } from "./plan.js";
+
+const ROWS_AT_FIRST = 1_000;
+const JSON_ROWS_AT_FIRST = 50;
+
+/**
+ * The element for `result`, whose first rows took `milliseconds`.
+ * Once `signal` has ended the query, the element keeps the rows that were read.
+ */
+export async function resultView(result, milliseconds, signal, database) {
+  await result.read(ROWS_AT_FIRST + 1); // one more tells whether there are more
+  const status = h("p", { class: "status", role: "status" });
+  const showStatus = () => fill(status, outcome(result, milliseconds));
+  signal.addEventListener("abort", () => {
+    result.isClosed = !result.complete;
+    showStatus();
+  });
+  const panel = graphOf(result, database, showStatus);
+  const plan = result.summary?.profiledQueryPlan ?? result.summary?.queryPlan;
+  const views = {
+    ...(plan && { Plan: () => planTree(plan) }),
+    ...(panel.size && { Graph: () => panel.element }),
+    ...(result.fields.length && { Table: () => resultTable(result, showStatus) }),
+    ...(result.fields.length && { JSON: () => jsonView(result, showStatus) }),
+  };
+  showStatus();
+  const element = h("section", { class: "result", "aria-label": "Result" }, status);
+  if (!Object.keys(views).length) return element;
+
+  const place = h("div", { class: "shown", role: "tabpanel" });
+  const kept = {};
+  const choose = (name) => fill(place, (kept[name] ??= views[name]()));
+  const row = tabs(Object.keys(views), choose, "Views of the result");
+  row.choose(Object.keys(views)[0]);
+  const saveAs = async (format) => {
+    await save(result, format);
+    showStatus();
+    const part = `The file has only the first ${counted(result.rows.length, "row")}.`;
+    if (!result.summary) status.append(h("span", { class: "warning" }, part));
+  };
+  const files = ["csv", "json"].map((format) =>
+    button(`↓ ${format.toUpperCase()}`, () => saveAs(format), {
+      "aria-label": `Save as ${format.toUpperCase()}`,
+      title: `Save all rows as ${format.toUpperCase()}`,
+    }),
+  );
+  const buttons = h(
+    "div",
+    { class: "bar end" },
+    result.fields.length > 0 && files,
+    fullScreenButton(() => element),
+  );
+  element.prepend(h("div", { class: "bar" }, row.element, buttons), place);
+  return element;
+}
+
+/** Whether there are rows beyond the first `count`, and whether they can be had. */
+function rowsAfter(result, count) {
+  const canRead = result.rows.length > count || !result.complete;
+  return { exist: canRead || result.isClosed, canRead };
+}
+
+/** A panel with the nodes and relationships of the first rows, which can ask for further rows. */
+function graphOf(result, database, onRead) {
+  let given = 0;
+  const give = (count) => {
+    panel.add(result.rows.slice(given, count));
+    given = Math.min(count, result.rows.length);
+  };
+  const load = async () => {
+    await result.read(2 * given + 1);
+    give(2 * given);
+    onRead();
+  };
+  const remainder = () => {
+    const { exist, canRead } = rowsAfter(result, given);
+    const text = `The picture is of the first ${counted(given, "row")}, and the result has more.`;
+    return exist ? { text, load: canRead ? load : undefined } : null;
+  };
+  const panel = new GraphPanel({ remainder, database });
+  give(ROWS_AT_FIRST);
+  if (panel.size) panel.show();
+  return panel;
+}
+
+function jsonView(result, onRead) {
+  const notes = h("div", { class: "notes" });
+  const code = h("pre");
+  const show = async (count) => {
+    await result.read(count + 1);
+    const rows = result.rows.slice(0, count);
+    const { exist, canRead } = rowsAfter(result, count);
+    const more = canRead && button("Show more", () => show(2 * count), { class: "link" });
+    fill(notes, exist && h("p", {}, `These are the first ${counted(rows.length, "row")}.`, more));
+    // A list of numbers, such as an embedding, takes one line.
+    code.textContent = json(result.fields, rows).replace(
+      /\[\n[\s\d.,e+-]+\]/g,
+      (list) => `[${list.slice(1, -1).trim().replace(/\s+/g, " ")}]`,
+    );
+    onRead();
+  };
+  show(JSON_ROWS_AT_FIRST);
+  const box = h(
+    "div",
+    { class: "scroll", tabindex: "0", role: "region", "aria-label": "JSON" },
+    code,
+  );
+  return h("div", { class: "rows" }, notes, box);
+}
+
+function outcome(result, milliseconds) {
+  const { summary, rows, fields, error } = result;
+  // "1,000+": one more has been read, and nobody knows how many follow.
+  const count =
+    summary || error ? counted(rows.length, "row") : `${(rows.length - 1).toLocaleString()}+ rows`;
+  const facts = [
+    fields.length > 0 && count,
+    fields.length > 1 && counted(fields.length, "column"),
+    ...changes(summary?.counters),
+    `${Math.round(milliseconds).toLocaleString()} ms`,
+  ];
+  const warnings = (summary?.notifications ?? []).map((note) =>
+    note.category === "UNRECOGNIZED" ? note.description : `${note.title} ${note.description}`,
+  );
+  if (result.isClosed) warnings.push("The further rows were not kept.");
+  return [
+    h("span", {}, facts.filter(Boolean).join(" · ")),
+    warnings.map((warning) => h("span", { class: "warning" }, warning)),
+    error && h("span", { class: "error" }, error.message),
+  ];
+}
+
+/** "nodes created: 2", from the counters of the API. */
+function changes(counters = {}) {
+  const changed = Object.entries(counters).filter(
+    ([, count]) => typeof count === "number" && count,
+  );
+  return changed.map(([name, count]) => {
+    const words = name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+    return `${words}: ${count.toLocaleString()}`;
+  });
+}

@@ -1,0 +1,155 @@
+// The view "Schema": labels, relationship types, indexes and constraints, with the graph that the
+// labels and types make.
+
+import { ask } from "../client/api.js";
+import { catalog, refreshCatalog } from "../client/catalog.js";
+import { labelQuery, quoted, typeQuery } from "../client/cypher.js";
+import { button, fill, h } from "../common/dom.js";
+import { tableCard } from "../common/table.js";
+import { swatch } from "../picture/label_styles.js";
+import { frequentSchemaPanel } from "./schema_picture.js";
+
+// The most frequent names are shown, and the others are found by the filter.
+const ROWS_MAX = 50;
+const KEYS_MAX = 30;
+
+const read = (statement) => ask(statement, {}, { read: true });
+
+export class SchemaView {
+  /** `open(query)` runs a query in the view for queries. */
+  constructor(open) {
+    this.open = open;
+    this.element = h("div", { class: "view schema" });
+  }
+
+  async shown() {
+    const [ofNodes, ofTypes, cards, [picture]] = await Promise.all([
+      read("CALL db.schema.nodeTypeProperties()"),
+      read("CALL db.schema.relTypeProperties()"),
+      indexCards(),
+      read("CALL db.schema.visualization()"),
+      refreshCatalog(),
+    ]);
+    const byLabel = Map.groupBy(
+      ofNodes.flatMap((row) => row.nodeLabels.map((label) => ({ ...row, label }))),
+      (row) => row.label,
+    );
+    const byType = Map.groupBy(ofTypes, (row) => row.relType.slice(2, -1));
+    const labelRow = ([label, count]) => [
+      this.#link([swatch(label), label], labelQuery(label)),
+      count,
+      keyList(byLabel.get(label)),
+    ];
+    const typeRow = ([type, count]) => [
+      this.#link(type, typeQuery(type)),
+      count,
+      keyList(byType.get(type) ?? byType.get(type.replaceAll("`", "``"))),
+    ];
+    const body = h("div", { class: "view schema" });
+    const show = (words) => {
+      const fits = (name) => name.toLowerCase().includes(words.trim().toLowerCase());
+      const card = (title, heads, counts, rowOf) => {
+        const all = [...counts].filter(([name]) => fits(name));
+        if (all.length <= ROWS_MAX) return tableCard(title, heads, all.map(rowOf));
+        const rows = all.sort(([, a], [, b]) => b - a).slice(0, ROWS_MAX);
+        const part = `the ${ROWS_MAX} most frequent of ${all.length.toLocaleString()}`;
+        return tableCard(`${title}: ${part}`, heads, rows.map(rowOf));
+      };
+      const panel = this.#panel(picture, fits);
+      fill(
+        body,
+        panel.size > 0 && panel.element,
+        !catalog.labels.size && h("p", { class: "card" }, "There are no labels yet."),
+        h(
+          "div",
+          { class: "columns" },
+          card("Labels", ["Label", "Nodes", "Properties"], catalog.labels, labelRow),
+          card(
+            "Relationship types",
+            ["Type", "Relationships", "Properties"],
+            catalog.types,
+            typeRow,
+          ),
+        ),
+      );
+    };
+    const title = "Filter labels and types";
+    const oninput = ({ target: { value } }) => show(value);
+    const filter = h("input", { type: "search", placeholder: title, "aria-label": title, oninput });
+    show("");
+    fill(this.element, h("div", { class: "bar" }, filter), body, cards);
+  }
+
+  /** The picture of the most frequent labels and types whose names fit. */
+  #panel({ nodes, relationships }, fits) {
+    const names = new Map(nodes.map((node) => [node.elementId, node.labels[0]]));
+    const counts = new Map(
+      [...names.values()].map((label) => [label, catalog.labels.get(label) ?? 0]),
+    );
+    const links = relationships.map((link) => [
+      names.get(link.startNodeElementId),
+      link.type,
+      names.get(link.endNodeElementId),
+    ]);
+    return frequentSchemaPanel(counts, links, {
+      fits,
+      describe: (entity) => this.#describe(entity),
+    });
+  }
+
+  #link(content, query) {
+    return button(content, () => this.open(query), { class: "link" });
+  }
+
+  #describe({ labels, type, start, end }) {
+    const between = () =>
+      `MATCH (n:${quoted(start)})-[r]->(m:${quoted(end)})\nRETURN n, r, m LIMIT 25`;
+    const query = labels
+      ? labelQuery(labels[0])
+      : catalog.types.has(type)
+        ? typeQuery(type)
+        : between();
+    return [h("h3", {}, labels?.[0] ?? type), this.#link("Show some", query)];
+  }
+}
+
+/** Two cards, with the indexes and with the constraints of the database. */
+export async function indexCards() {
+  const commands = ["SHOW INDEXES YIELD *", "SHOW CONSTRAINTS YIELD *"]; // the same columns in each dialect
+  const [indexes, constraints] = await Promise.all(commands.map(read));
+  const cells = (row) => [row.name, row.type, h("code", {}, target(row))];
+  return [
+    tableCard(
+      "Indexes",
+      ["Name", "Type", "On", "State"],
+      indexes.map((row) => [...cells(row), row.state]),
+    ),
+    tableCard("Constraints", ["Name", "Type", "On"], constraints.map(cells)),
+  ];
+}
+
+/** The labels or types and the properties that an index or a constraint is on. */
+export function target({ entityType, labelsOrTypes, properties }) {
+  if (!labelsOrTypes?.length) return entityType === "NODE" ? "all labels" : "all types";
+  return `${labelsOrTypes.map(quoted).join("|")}(${(properties ?? []).map(quoted).join(", ")})`;
+}
+
+/** The properties in these rows of a schema procedure, each with its types. */
+function keyList(rows = []) {
+  const byKey = Map.groupBy(rows, (row) => row.propertyName);
+  const keys = [...byKey.keys()].filter(Boolean).sort();
+  const chip = (key) => {
+    const types = new Set(byKey.get(key).flatMap((row) => row.propertyTypes));
+    return h(
+      "span",
+      { class: "kind" },
+      key,
+      h("span", { class: "faint" }, ` ${[...types].join(" | ")}`),
+    );
+  };
+  const list = h("span", {}, keys.slice(0, KEYS_MAX).map(chip));
+  const all = `Show all ${keys.length.toLocaleString()}`;
+  if (keys.length > KEYS_MAX)
+    list.append(button(all, () => fill(list, keys.map(chip)), { class: "link" }));
+  return list;
+}
