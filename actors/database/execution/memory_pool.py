@@ -7,7 +7,7 @@ reserved in this order::
     70%   LARGE_WRITES_PART   data may grow to here (``state_machine/room_watch.py``)
     78%   SMALL_WRITES_PART   small writes may add data to here, and then use their reserve
     85%   INDEXES_PART        an index that was not in use since the start is filled up to here
-    88%   QUERIES_PART        above, the transaction that holds most is stopped
+    88%   QUERIES_PART        above, idle readers are stopped, then the largest transaction
     95%   LAST_PART           above, whoever asks for more is stopped
 
 A statement takes a *loan* when it holds a MiB, or has run for some chunks, and reports to it from
@@ -196,6 +196,7 @@ class MemoryPool:
         self.measured = Measurement(0, self.limit_bytes, 0)
         self.stopped = 0  # transactions, for lack of memory
         self.readers_bytes = 0  # that reader processes hold for this server's queries
+        self.shrink_readers: Callable[[float], None] = lambda _: None  # towards so many bytes
         self.log_bytes = 0  # that the state machine has applied
         self.refusing = False  # even a small write needs to ask; ``RoomWatch`` says so
         self.admit = admit  # refuses so many more bytes of data
@@ -272,6 +273,7 @@ class MemoryPool:
             self._measured_at = now
             return
         self._release(_REST_TIMES_WHEN_SHORT)
+        self.shrink_readers(self.readers_bytes - self._excess(more_bytes))
         spare = (LAST_PART - QUERIES_PART) * self.limit_bytes
         if self._excess(more_bytes) > (spare if self._is_freeing() else 0):
             self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
@@ -404,6 +406,7 @@ class MemoryPool:
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
         self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
+        self.shrink_readers(QUERIES_PART * self.limit_bytes - resident)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
 

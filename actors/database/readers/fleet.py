@@ -44,8 +44,8 @@ ENTRIES_BYTES_MAX = 2**20
 START_BYTES_MIN = 96 * 2**20
 # Readers that are started in one sweep.
 STARTED_AT_ONCE_MAX = 4
-# Those that are started for parts may take this share of the memory for queries.
-PARTS_SHARE = 0.25
+# Readers are started up to these shares of the memory for queries: for reads, and for their parts.
+READS_SHARE, PARTS_SHARE = 0.5, 0.25
 # A read in parts is taken to go on for so long after it has last asked for helpers.
 GOES_ON_SECONDS = 0.5
 # The pauses before a reader is started, after so many in a row have died young.
@@ -103,6 +103,7 @@ class Fleet:
         self._lost_count = 0
         self._young_deaths = 0
         self._start_from = 0.0
+        self._executor.memory.shrink_readers = self._shrink
 
     def ready(self) -> list[Link]:
         """The readers that take new transactions."""
@@ -168,35 +169,23 @@ class Fleet:
 
     # ----------------------------------------------------------------- requests to readers
 
-    def ask(
-        self,
-        link: Link,
-        request: Request,
-        then: Callable[[Reply | None], None],
-        seconds: float = INFORMATION_SECONDS,
-    ) -> None:
-        """Send a reader a request. ``then`` gets its reply, or None if that is lost or late."""
-        call = next(self._calls)
-        link.calls[call] = Call(then, self._clock() + seconds)
-        link.send(messages.Asked(call, encode_requests([request])))
-        if link not in self.links or not seconds:
-            self._end_calls(link, inf if seconds else self._clock())
-
-    def ask_all(self, request: Request, then: Callable[[list[Reply]], None]) -> None:
-        """Send a request to all readers that run, and call ``then`` with the replies that come."""
-        now = self._clock()
+    def ask_all(self, request: Request, then: Callable[[list[Reply | None]], None]) -> None:
+        """Ask all readers that run, and call ``then`` with their replies: None if lost or late."""
+        now, call = self._clock(), next(self._calls)
         links = [link for link in self.links if link.report.endpoints]
-        replies: list[Reply] = []
+        replies: list[Reply | None] = []
         ended = count(1)
 
         def take(reply: Reply | None) -> None:
-            if reply is not None and reply.status is Status.DONE:
-                replies.append(reply)
+            replies.append(reply if reply and reply.status is Status.DONE else None)
             if next(ended) == len(links):
                 then(replies)
 
         for link in links:
-            self.ask(link, request, take, INFORMATION_SECONDS if link.is_heard(now) else 0.0)
+            link.calls[call] = Call(take, now + INFORMATION_SECONDS)
+            link.send(messages.Asked(call, encode_requests([request])))
+            if link not in self.links or not link.is_heard(now):
+                self._end_calls(link, inf)
         if not links:
             then(replies)
 
@@ -215,6 +204,7 @@ class Fleet:
         if self._launcher is None or not (most or self.links) or not self._has_files():
             return
         now, read_seconds = self._clock(), self._executor.query_log.read_seconds
+        most = min(most, max(self._affordable(READS_SHARE), 1))
         wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
         wanted = max(wanted, min(self._wanted_for_parts(), most))
         self._resize(wanted if given is None else given, now)
@@ -234,8 +224,12 @@ class Fleet:
         if not self._relay.has_long_reads(KEPT_SECONDS):
             return 0
         wanted = len(self.links) + STARTED_AT_ONCE_MAX * self._relay.has_long_reads(GOES_ON_SECONDS)
+        return min(wanted, self._affordable(PARTS_SHARE))
+
+    def _affordable(self, share: float) -> int:
+        """How many readers fit into a share of the memory that the server leaves to queries."""
         room = self._free_bytes() + sum(link.report.memory_bytes for link in self.links)
-        return min(wanted, int(PARTS_SHARE * room) // START_BYTES_MIN)
+        return int(share * room) // START_BYTES_MIN
 
     def _long_reads(self) -> int:
         """How many statements that only read are in query threads, here or in readers."""
@@ -267,6 +261,15 @@ class Fleet:
     def _count_memory(self) -> None:
         """Tell the server's memory pool how much it must leave to the readers."""
         self._executor.memory.readers_bytes = sum(link.counted_bytes for link in self.links)
+
+    def _shrink(self, bytes_max: float) -> None:
+        """Stop idle readers, the least used first, until all take no more than ``bytes_max``."""
+        for link in sorted(self.links, key=lambda one: one.report.read_seconds):
+            is_idle = not (link.report.transactions or link.report.is_borrowing)
+            if is_idle and self._executor.memory.readers_bytes > bytes_max:
+                log.info("a reader is stopped", for_memory=True)
+                self._start_from = self._clock() + NO_ROOM_SECONDS
+                self._remove(link)
 
     def _resize(self, wanted: int, now: float) -> None:
         for place, link in enumerate(self.links):

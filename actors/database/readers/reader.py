@@ -154,6 +154,8 @@ class Reader(Keeper):
         self._links.send(messages.encode(message))
 
     def _reply(self, caller: int, replies: list[Reply]) -> None:
+        if self._running and not self._transactions.all():
+            self._report()  # the client's next statement may need this reader's memory
         if caller != SERVER:
             self._links.reply(caller, replies)
             return

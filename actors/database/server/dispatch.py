@@ -51,7 +51,7 @@ from rayft.actors.database.state_machine.call_in_transactions import BatchedRun
 from rayft.actors.database.state_machine.state_machine import StateMachine
 from rayft.actors.database.state_machine.user_registry import identity, shown_users
 from rayft.actors.database.state_machine.without_graph.quarantine import QuarantinedMachine
-from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND, ROW
+from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND, READER_SILENT, ROW
 from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.raft.messages import PeerBusy
 from rayft.bolt import status as codes
@@ -306,10 +306,10 @@ class Dispatcher:
         self._read(context, lambda *_: machine.host.submit(answer))
 
     def _with_readers(self, context: RequestContext, answer: Callable[[list[Any]], Any]) -> None:
-        """Ask the readers what a request asks, and reply with what ``answer`` makes of that."""
+        """Ask the readers too, and reply with ``answer`` of their values: None of a silent one."""
 
-        def reply(replies: list[Reply]) -> None:
-            values = [unpack(one.body, 0, RESULTS)[0] for one in replies]
+        def reply(replies: list[Reply | None]) -> None:
+            values = [one and unpack(one.body, 0, RESULTS)[0] for one in replies]
             self._executor.reply(context, _packed(context, answer(values)))
 
         if self._fleet is None:
@@ -321,7 +321,7 @@ class Dispatcher:
         def answer(of_readers: list[Any]) -> list[Any]:
             own = running_transactions.transaction_rows(self._executor, context.request)
             # One that has moved here may still have results in its reader.
-            rows = chain(*of_readers, own)
+            rows = chain(*filter(None, of_readers), own)
             return list({row[ROW.index("transaction")]: row for row in rows}.values())
 
         self._with_readers(context, answer)
@@ -342,8 +342,10 @@ class Dispatcher:
         found = running_transactions.terminate(self._executor, request, request.names)
 
         def answer(outcomes: dict[str, str], of_readers: list[Any]) -> dict[str, str]:
-            ended = (name for name in chain(*of_readers) if outcomes[name] == NOT_FOUND)
-            return outcomes | dict.fromkeys(ended, ENDED)
+            ended = set(chain(*filter(None, of_readers)))
+            absent = READER_SILENT if None in of_readers else NOT_FOUND
+            elsewhere = (name for name in outcomes if outcomes[name] == NOT_FOUND)
+            return outcomes | {name: ENDED if name in ended else absent for name in elsewhere}
 
         def ask_readers() -> None:
             outcomes = {name: running_transactions.outcome(one) for name, one in found.items()}

@@ -2,10 +2,22 @@
 
 from __future__ import annotations
 
-__all__ = ["ENDED", "NOT_FOUND", "ROW", "connection_name", "is_of_gateway", "transaction_name"]
+__all__ = [
+    "ENDED",
+    "NOT_FOUND",
+    "READER_SILENT",
+    "ROW",
+    "connection_name",
+    "is_of_gateway",
+    "transaction_name",
+]
 
 ENDED = "Transaction terminated."
 NOT_FOUND = "Transaction not found."
+READER_SILENT = (
+    "A reader did not answer. If it has the transaction, that ends when the reader goes on or is "
+    "replaced."
+)
 
 # The values of a row. ``query_id`` is 0 and ``query`` empty where none runs; ``started`` is in
 # ISO 8601; ``name`` is what the client calls the transaction.

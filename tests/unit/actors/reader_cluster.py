@@ -104,10 +104,13 @@ class LittleReader:
         self._gateways[router.view.key] = router, ended
         return SimpleNamespace(connected=True, send=send, close=lambda: None)
 
+    def pause(self, is_paused: bool = True) -> None:
+        for worker in (self.inbound, self.lane, self.threads, self.outbound):
+            worker.stalled = is_paused
+
     def stop(self) -> None:
         self.alive = False
-        for worker in (self.inbound, self.lane, self.threads, self.outbound):
-            worker.stalled = True
+        self.pause()
         while self._gateways:
             self._gateways.popitem()[1][1]()
 

@@ -51,7 +51,7 @@ from rayft.actors.database.rpc.requests import (
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
-__all__ = ["Answer", "Delivery"]
+__all__ = ["READER_GRACE_SECONDS", "Answer", "Delivery"]
 
 # The pause in seconds after a refusal, before the same server is asked again.
 RETRY_SECONDS = 0.02
@@ -65,6 +65,8 @@ LEADER_READS_MAX = 2
 POLL_SECONDS = 0.25
 # A reader has so long to answer a first statement, or to say that it is long.
 READER_SECONDS = 0.25
+# A reader commits nothing, so its gateway waits only so long beyond a transaction's timeout.
+READER_GRACE_SECONDS = 1.0
 # A statement that only a reader may run waits so long for one.
 NEW_READER_SECONDS = 5.0
 
@@ -146,7 +148,7 @@ class Delivery:
                     self._lost(request, leader, term, lost)
                     continue
                 except TimeoutError:
-                    raise OutcomeUnknown(error_texts.UNKNOWN) from None
+                    raise OutcomeUnknown(error_texts.unknown(self._silence(leader, term))) from None
                 if _is_answered(reply):
                     if self._suspects:
                         self._suspects.note_answer(request, self._clock())
@@ -173,7 +175,7 @@ class Delivery:
         except ServerLost as lost:
             return (yield from self._resolve(client, request, deadline, lost))
         except TimeoutError:
-            raise OutcomeUnknown(error_texts.UNKNOWN) from None
+            raise OutcomeUnknown(error_texts.unknown(self._silence(server, term))) from None
         finally:
             self._release(request)
         _is_answered(reply)
@@ -206,7 +208,7 @@ class Delivery:
                         yield Pause(DEATH_SECONDS)
                     continue
                 except TimeoutError:
-                    raise NotLeader(error_texts.NO_LEADER) from None
+                    raise self._unanswered(request, server, term) from None
                 if _is_answered(reply):
                     if self._suspects:
                         self._suspects.note_answer(request, self._clock())
@@ -249,7 +251,7 @@ class Delivery:
                 client.reader = reader.id
                 ask = self._ask(client, reader.id, 0, request, deadline)
                 ask.deadline = min(deadline, self._clock() + READER_SECONDS)
-                ask.patience = deadline - ask.deadline
+                ask.patience = deadline - self._timeout + READER_GRACE_SECONDS - ask.deadline
                 try:
                     reply = yield from self._ask_reader(reader, ask)
                 except ServerLost:
@@ -303,6 +305,7 @@ class Delivery:
         try:
             ask = self._ask(client, server, term, request, deadline)
             if server < 0:
+                ask.patience = 0.0
                 return (yield from self._ask_reader(self.readers[server], ask))
             reply: Reply = yield ask
         except ServerLost as lost:
@@ -361,6 +364,8 @@ class Delivery:
                 except (NotLeader, TimeoutError) as error:
                     if changes and (asked or isinstance(error, TimeoutError)):
                         raise OutcomeUnknown(error_texts.UNKNOWN_CHANGE) from None
+                    if isinstance(error, TimeoutError) and self.view.leader:
+                        raise NoLeader(str(self._unanswered(request, leader, term))) from None
                     raise NoLeader(error_texts.no_leader_because(self.view.silent())) from None
                 if _is_answered(reply):
                     return reply
@@ -403,6 +408,23 @@ class Delivery:
         death = server, term or self.view.lost_at.get(server)  # the same for all that it had
         self._suspects.note_death(request, death, self._clock())
         return True
+
+    def _silence(self, server: int, term: int) -> str:
+        """What this gateway has seen of a server whose answer is overdue."""
+        if 0 < term <= self.view.vacant_term:
+            return f"server {server} has given up the leadership, and has not answered"
+        return f"server {server} has not answered in time"
+
+    def _unanswered(self, request: Request, server: int, term: int) -> Exception:
+        """The error for an overdue request that changes nothing.
+
+        A statement that has used up its time may be what keeps its server busy, so its code is
+        one that drivers do not retry.
+        """
+        text = f"{self._silence(server, term).capitalize()}. Nothing was done"
+        if 0 < term <= self.view.vacant_term or not getattr(request, "statement", None):
+            return NotLeader(f"{text}; try again.")
+        return GraphError(f"{text}. {error_texts.MAY_RUN}", code=codes.TRANSACTION_TIMED_OUT)
 
     def _ask(
         self, client: Client, server: int, term: int, request: Request, deadline: float
@@ -478,6 +500,8 @@ class Delivery:
         question = Outcome(write=write.id, database=write.database)
         if isinstance(write, Begin) and write.statement is not None:
             question.statement = structs.replace(write.statement, parameters=b"")
+        seen = "its answer was lost" if after < write.term else "its server was lost or deposed"
+        unknown = error_texts.unknown(f"{seen}, and no leader could say whether it was committed")
         self.in_doubt.add(write.id)
         try:
             while True:
@@ -488,9 +512,9 @@ class Delivery:
                 except ServerLost:
                     continue
                 except (TimeoutError, NotLeader):
-                    raise OutcomeUnknown(error_texts.UNKNOWN) from None
+                    raise OutcomeUnknown(unknown) from None
                 if reply.status is Status.FORGOTTEN:
-                    raise OutcomeUnknown(error_texts.UNKNOWN)
+                    raise OutcomeUnknown(unknown)
                 if reply.status is not Status.NOT_LEADER:
                     return reply
                 yield from self._refused(leader, term, reply)

@@ -1,6 +1,7 @@
 """The texts of the errors that a gateway reports itself, when no server has answered.
 
-Each text says whether the thing was done, was not done, or is unknown.
+Each text says whether the thing was done, was not done, or is unknown. It names only a cause that
+the gateway has observed: a server that is silent may be lost, cut off or busy.
 """
 
 from collections.abc import Mapping
@@ -10,6 +11,7 @@ __all__ = [
     "INTERRUPTED",
     "ISOLATED",
     "LEAVING",
+    "MAY_RUN",
     "NOT_ALONE",
     "NOT_ANSWERED",
     "NOT_BEGUN",
@@ -24,15 +26,16 @@ __all__ = [
     "OUT_OF_TIME",
     "OVERLOADED",
     "PARTS_LOST",
+    "REFUSED",
     "ROWS_LOST",
     "STALE",
     "TERMINATED",
     "TIMED_OUT",
-    "UNKNOWN",
     "UNKNOWN_CHANGE",
     "gateway_full",
     "no_leader_because",
     "two_databases",
+    "unknown",
 ]
 
 NO_LEADER = (
@@ -67,7 +70,7 @@ NO_READ_SERVER = (
 )
 OUT_OF_TIME = "The request timed out before a leader could execute it. Nothing was done; try again."
 ROWS_LOST = (
-    "The write was committed, but the rest of its rows is lost with the server that had them. Do "
+    "The write was committed, but its server has not delivered the rest of its rows. Do "
     "not run it again; read the data with another query."
 )
 STALE = (
@@ -75,19 +78,12 @@ STALE = (
     "for some time, so their data may be old. Nothing was done; use another server. To read that "
     "data all the same, set rayft.read: local in the transaction's metadata."
 )
-NOT_ANSWERED = (
-    "The outcome could not be determined in time, because no majority of the servers answers. "
-    "Ask again."
-)
-UNKNOWN = (
-    "The outcome of this write is unknown: its server was lost, and no other one could say in "
-    "time whether the write was committed. Check the data before you run it again. To find out "
-    "such outcomes, give your transactions a rayft.transaction_id and use SHOW TRANSACTION "
-    "OUTCOME."
-)
+NOT_ANSWERED = "The leader has not said in time what the outcome is. Ask again."
+MAY_RUN = "The transaction's timeout has passed; SHOW TRANSACTIONS shows whether it still runs."
+REFUSED = "The server cannot take this request at the moment. Nothing was done; try again."
 UNKNOWN_CHANGE = (
-    "It is unknown whether this was done, because no majority of the servers answered in time. "
-    "SHOW SERVERS shows it as soon as one does."
+    "It is unknown whether this was done, because no leader has confirmed it in time, for which a "
+    "majority of the servers is needed. SHOW SERVERS shows whether it was."
 )
 ISOLATED = (
     "This server has lost its connection to a majority of the cluster, and does not lead any more. "
@@ -108,6 +104,15 @@ NOT_ALONE = (
     "A statement that changes users or the database's settings must be the only one in its "
     "transaction. Nothing of the transaction was done."
 )
+
+
+def unknown(observed: str) -> str:
+    """The error text for a write that may have been committed."""
+    return (
+        f"The outcome of this write is unknown: {observed}. Check the data before you run it "
+        "again. To find out such outcomes, give your transactions a rayft.transaction_id and use "
+        "SHOW TRANSACTION OUTCOME."
+    )
 
 
 def gateway_full(what: str) -> str:

@@ -138,9 +138,9 @@ class Router:
             steps.close()
 
     def server_of(self, request: Request) -> int:
-        """The server whose answer to a request is awaited, or its reader's; 0 if none has it."""
+        """The server or reader whose answer to a request is awaited; 0 if none has it."""
         waiting = self._waiting.get(request.id)
-        return 0 if waiting is None else waiting.server.introduction.server_id
+        return 0 if waiting is None else waiting.ask.server
 
     def notify(self, request: Request, server_id: int = 0) -> None:
         """Send a request that has no reply to one server or reader, or to all servers."""
@@ -197,7 +197,7 @@ class Router:
             channel = self._connect(introduction, endpoints, partial(self._lose_reader, number))
             new = ReaderPlace(introduction, id=number, endpoints=endpoints, channel=channel)
             readers[number] = new
-            self._outboxes[new] = RequestBatcher(self.loop, channel.send, self._lose)
+            self._outboxes[new] = RequestBatcher(self.loop, channel.send, self.fail)
         readers.arrange()
 
     def _lose_reader(self, number: int) -> None:
@@ -210,7 +210,7 @@ class Router:
             return False
         if server := newcomer.kind == "server" and self.view.servers.get(newcomer.server_id):
             send = partial(self._send, newcomer)
-            self._outboxes[server] = RequestBatcher(self.loop, send, self._lose)
+            self._outboxes[server] = RequestBatcher(self.loop, send, self.fail)
             self._drop_lost_servers()
             self.loop.call_soon(self._wake_for_leader)
             if newcomer.server_id == self.view.home:
@@ -250,10 +250,10 @@ class Router:
             waiting.server.waiting -= 1
             waiting.resume(result)
 
-    def _lose(self, request: Request) -> None:
-        """Fail a request that could not be sent with ``ServerLost``."""
+    def fail(self, request: Request, error: Exception | None = None) -> None:
+        """End the wait for a request's answer with an error; by default with ``ServerLost``."""
         if waiting := self._waiting.get(request.id):
-            self._end(waiting, ServerLost())
+            self._end(waiting, error or ServerLost())
 
     def _drop_lost_servers(self) -> None:
         readers, servers = self._readers, self.view.servers

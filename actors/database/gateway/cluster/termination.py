@@ -1,15 +1,20 @@
 """TERMINATE TRANSACTIONS, as far as the gateway of the transactions has a part in it.
 
 A gateway sends a statement again when its server is lost or deposed. So to end it on a server is
-not enough: its gateway is told first, and says where the statement is.
+not enough: its gateway is told first, and says where the statement is. A reader commits nothing, so
+the gateway itself fails a request that waits for one, however busy that reader is.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection
 
+from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.router import Router
+from rayft.actors.database.rpc.requests import Cancel, Pull, Request, Run
 from rayft.actors.database.statements.transaction_rows import transaction_name
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
 
 __all__ = ["IN_DOUBT", "NOWHERE", "stop_retries"]
 
@@ -26,9 +31,21 @@ def stop_retries(router: Router, names: Collection[str], user: str | None) -> di
     """
     delivery, wanted, found = router.delivery, set(names), {}
     for request in delivery.under_way():
-        name = transaction_name(router.view.key, getattr(request, "first_id", 0) or request.id)
+        server = router.server_of(request)
+        name = transaction_name(router.view.key, _transaction_of(request, server))
         client = router.clients.get(request.connection)
         if name in wanted and (user is None or (client and user and client.login.name == user)):
             delivery.terminate(request)
-            found[name] = IN_DOUBT if request.id in delivery.in_doubt else router.server_of(request)
+            found[name] = IN_DOUBT if request.id in delivery.in_doubt else max(server, NOWHERE)
+            if server < 0:
+                router.notify(Cancel(connection=request.connection), server)
+                error = GraphError(error_texts.TERMINATED, code=codes.TRANSACTION_TERMINATED)
+                router.fail(request, error)
     return found
+
+
+def _transaction_of(request: Request, server: int) -> int:
+    """The id in the name of a request's transaction. Later requests count only in a reader."""
+    if server < 0 and isinstance(request, Run | Pull):
+        return request.transaction if isinstance(request, Run) else request.cursor
+    return getattr(request, "first_id", 0) or request.id

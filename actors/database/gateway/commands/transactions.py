@@ -31,6 +31,7 @@ from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.statements.transaction_rows import (
     ENDED,
     NOT_FOUND,
+    READER_SILENT,
     ROW,
     connection_name,
     is_of_gateway,
@@ -53,6 +54,7 @@ _OUTCOMES: Final = {
     Status.ABSENT: "not committed",  # and it never will be, however late it arrives
     Status.FORGOTTEN: "unknown",
 }
+_UNSEEN: Final = (NOT_FOUND, READER_SILENT)
 _IN_DOUBT: Final = (
     "The transaction's server was lost, and it is not known yet whether the transaction was "
     "committed. It is not sent again."
@@ -212,7 +214,7 @@ async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[A
         again = await ask_all(context.caller, requests.Terminate, names=others) if late else {}
         places |= late
         for server, answer in again.items():  # it may have been sent to another server meanwhile
-            found = {name: said for name, said in (answer or {}).items() if said != NOT_FOUND}
+            found = {name: said for name, said in (answer or {}).items() if said not in _UNSEEN}
             answers[server] = (answers.get(server) or {}) | found if found else answers.get(server)
     rows = []
     for name in ids:
@@ -261,16 +263,16 @@ def _outcome_of(name: str, places: dict[str, int | None], answers: dict[int, Any
     if place is not None:  # other servers may still have what was sent to them before
         answers = {place: answers.get(place)}
     known = {(answer or {}).get(name, NOT_FOUND) for answer in answers.values()} - {NOT_FOUND}
-    if known - {ENDED}:
-        return str(min(known - {ENDED}))
-    if known:
+    if too_late := known - {ENDED, READER_SILENT}:
+        return str(min(too_late))
+    if ENDED in known:
         return _GATEWAY_SILENT if place is None and name in places else ENDED
     silent = ", ".join(str(server) for server, answer in answers.items() if answer is None)
     if silent and place is not None:
         return f"Server {silent} did not answer, and may be running it. It is not sent again."
     if silent:
         return f"{NOT_FOUND} Server {silent} did not answer, and may be running it."
-    return NOT_FOUND
+    return READER_SILENT if known else NOT_FOUND
 
 
 FUNCTIONS: Final[dict[type, Any]] = {

@@ -69,7 +69,8 @@ def interrupted(request: Any) -> Failure | Ignored:
     """The answer to a request that was under way when a RESET came."""
     match request:
         case Commit():
-            return Failure(codes.COMMIT_OUTCOME_UNKNOWN, error_texts.UNKNOWN)
+            text = error_texts.unknown("the client sent a RESET before the answer came")
+            return Failure(codes.COMMIT_OUTCOME_UNKNOWN, text)
         case Run() | Pull() | Discard():
             return Failure(codes.TRANSACTION_TERMINATED, error_texts.INTERRUPTED)
     return Ignored()

@@ -22,7 +22,7 @@ from rayft.actors.base.errors import NotDone, NotLeader
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import Client
-from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.delivery import READER_GRACE_SECONDS, Delivery
 from rayft.actors.database.gateway.cluster.readers import opening_of
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.session.failures import RequestFailed, leader_switched, rows_lost
@@ -255,6 +255,8 @@ class Transaction:
             self._notify(Release(transaction=identity), self.server)
             return self._index
         request = Commit(transaction=identity)
+        if self.server < 0:
+            return self._checked((yield from self._ask(request, self.server))).index
         if (packed := self._client.metadata) is not self._metadata:
             own = packed and own_metadata(unpack(packed, 0, RESULTS)[0])
             request.metadata = own or Packer().pack({})
@@ -284,9 +286,14 @@ class Transaction:
 
     def _ask(self, request: Request, server: int) -> Steps[Reply]:
         """Ask the server or reader that has the transaction, and fail as soon as it is lost."""
-        term = self._term if server > 0 else 0
+        delivery, term, seconds = self._delivery, self._term, None
+        if server < 0:
+            left = max(self._deadline - delivery.view.clock(), 0.0)
+            if self.begin.autocommit:  # its rows may be fetched after its timeout
+                left = delivery.queries.seconds(self.begin.timeout_ms)
+            term, seconds = 0, left + READER_GRACE_SECONDS
         try:
-            return (yield from self._delivery.ask(self._client, request, server, term))
+            return (yield from delivery.ask(self._client, request, server, term, seconds))
         except ServerLost:
             if server < 0:
                 raise RequestFailed(codes.LEADER_SWITCH, error_texts.READER_LOST) from None
@@ -305,4 +312,4 @@ def _succeeded(reply: Reply) -> Reply:
         return reply
     if reply.status is Status.FAILED:
         raise RequestFailed(reply.head.decode(), reply.body.decode(), reply.tail.decode())
-    raise NotLeader(error_texts.NO_LEADER)
+    raise NotLeader(error_texts.REFUSED)

@@ -15,12 +15,15 @@ from router_fakes import AGES, REPLICATION_TIMEOUT, Servers, quick, run  # noqa:
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoLeader, NotLeader, OutcomeUnknown, Overloaded
 from rayft.actors.database.gateway.cluster import delivery
+from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.session.failures import failure_of
 from rayft.actors.database.rpc.codec import MESSAGE_BYTES_MAX
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Outcome, Pull, Request
 from rayft.actors.raft.ready import Role
+from rayft.bolt.status import COMMIT_OUTCOME_UNKNOWN, TRANSACTION_TIMED_OUT
 from tests.make_request import Autocommit, make_request
 
 
@@ -33,6 +36,22 @@ def test_a_write_goes_to_the_leader_with_its_term() -> None:
         assert (to, sent.id, sent.term, sent.statement.query) == (2, request.id, 5, "CREATE ()")
         servers.answer(sent, Status.DONE, 17)
         assert (await task)[0].index == 17
+
+    run(test)
+
+
+@pytest.mark.parametrize("writes", [False, True])
+def test_a_busy_leader_is_not_called_lost(writes: bool) -> None:
+    async def test(servers: Servers) -> None:
+        servers.elect(2, 5)
+        router = servers.router
+        deliver = router.delivery.write if writes else router.delivery.read
+        task = asyncio.create_task(router.run(deliver(Client(), servers.write())))
+        await servers.next()
+        await servers.skip(AGES)
+        failure = failure_of(task.exception())
+        assert "erver 2 has not answered in time" in failure.message
+        assert failure.code == (COMMIT_OUTCOME_UNKNOWN if writes else TRANSACTION_TIMED_OUT)
 
     run(test)
 

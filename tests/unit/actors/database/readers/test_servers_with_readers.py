@@ -23,12 +23,13 @@ from rayft.actors.database.databases.changes import (
     encode_change,
 )
 from rayft.actors.database.gateway.cluster import readers as choosing
+from rayft.actors.database.gateway.cluster.termination import NOWHERE, stop_retries
 from rayft.actors.database.gateway.session.failures import RequestFailed
 from rayft.actors.database.readers import messages, sizing
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.state_machine.events import NOBODYS_TOKEN
-from rayft.actors.database.statements.transaction_rows import ENDED, ROW
+from rayft.actors.database.statements.transaction_rows import ENDED, NOT_FOUND, ROW
 from rayft.actors.database.storage.backup_file import load_backup
 from rayft.actors.platform.process_memory import ProcessMemory
 from rayft.actors.raft.messages import TransferLeadership
@@ -560,6 +561,58 @@ def test_a_reader_that_falls_behind_leaves_its_reads_to_the_server_and_holds_up_
     assert not reader.reader.executor.transactions.all()
 
 
+def paused_under(step: str, **fields: Any) -> tuple[ReaderCluster, Pending, str]:
+    """Pause a reader under a step of a transaction. Returns that step and the transaction's id."""
+    cluster, server = filled()
+    if step == "first statement":
+        pending = held(cluster, server, COUNT, **fields)
+    else:
+        transaction = cluster.begin(server, autocommit=step == "next rows", **fields)
+        result = transaction.send(NUMBERS, rows=1).result()
+    (row,) = shown(cluster)
+    cluster.readers(server)[0].pause()
+    if step == "later statement":
+        pending = transaction.send(COUNT)
+    elif step == "next rows":
+        pending = transaction.start(transaction.steps.fetch(result, 1))
+    elif step == "late commit":
+        cluster.pass_time(0.5)
+        pending = transaction.start(transaction.steps.commit())
+    return cluster, pending, row["transaction"]
+
+
+@pytest.mark.usefixtures("every_read_is_long")
+@pytest.mark.parametrize("step", ["first statement", "later statement", "next rows", "late commit"])
+def test_a_timeout_does_not_wait_for_a_paused_reader(step: str) -> None:
+    cluster, pending, _ = paused_under(step, timeout_ms=400)
+    assert cluster.pass_time(1.6, lambda: bool(pending.outcome))
+    assert code_of(pending.result) == codes.TRANSACTION_TIMED_OUT
+
+
+@pytest.mark.usefixtures("every_read_is_long")
+@pytest.mark.parametrize("step", ["first statement", "later statement", "next rows"])
+def test_terminate_does_not_wait_for_a_paused_reader(step: str) -> None:
+    cluster, pending, name = paused_under(step)
+    assert not stop_retries(cluster.routers[1], [name], "another user") and not pending.outcome
+    assert stop_retries(cluster.routers[1], [name], None) == {name: NOWHERE}
+    assert code_of(pending.result) == codes.TRANSACTION_TERMINATED
+    cluster.readers(cluster.leader())[0].pause(False)
+    cluster.pass_time(0.1)
+    assert not shown(cluster)
+
+
+def test_a_server_does_not_deny_the_transactions_of_a_paused_reader() -> None:
+    cluster, server = filled()
+    transaction, (reader,) = begun(cluster, server, COUNT), cluster.readers(server)
+    name = shown(cluster)[0]["transaction"]
+    reader.pause()
+    assert "reader did not answer" in value_of(cluster.ask(requests.Terminate, names=[name]))[name]
+    reader.pause(False)
+    cluster.settle()
+    assert code_of(transaction.run, COUNT) == codes.TRANSACTION_TERMINATED
+    assert value_of(cluster.ask(requests.Terminate, names=[name])) == {name: NOT_FOUND}
+
+
 def test_a_silent_reader_is_replaced(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(limits, "STALL_SECONDS_MAX", 3.0)
     cluster, server = filled()
@@ -688,11 +741,44 @@ def test_readers_draw_on_the_memory_limit_of_their_server() -> None:
     assert pool.readers_bytes == storage(cluster)["reader_memory"] == 200 * MIB
     collect = "UNWIND range(1, {}) AS i WITH collect(i) AS all RETURN size(all)"
     assert in_reader(cluster, server, collect.format(1000)) == [[1000]]
+    transaction = begun(cluster, server, COUNT)
+    cluster.pass_time(0.1)
     assert "OutOfMemory" in code_of(in_server, cluster, server, collect.format(9_000_000))
+    transaction.commit()
     server.memory.resident_bytes = lambda: 130 * MIB  # type: ignore[method-assign]
     cluster.pass_time(0.5)
     assert not cluster.readers(server) and not pool.readers_bytes
     assert len(server.launcher.started) == 1
+
+
+@pytest.mark.usefixtures("every_read_is_long")
+def test_idle_readers_give_way_before_a_statement_is_stopped() -> None:
+    cluster, server = filled(readers=4, queries={"server_bytes_max": 1000 * MIB})
+    pool, readers = server.machine.executor.memory, cluster.readers(server)
+    transaction = begun(cluster, server, COUNT)
+    for reader in readers:
+        reader.memory.resident_bytes = lambda: 215 * MIB  # type: ignore[method-assign]
+    cluster.pass_time(0.2)
+    pool.borrow(None).resize(300 * MIB)
+    assert len(cluster.readers(server)) == 2 and not pool.stopped
+    assert transaction.run(COUNT) == [[300]] and storage(cluster)["readers_lost"] == 0
+
+
+@pytest.mark.usefixtures("every_read_is_long")
+def test_a_reader_gives_way_as_soon_as_its_long_read_has_ended() -> None:
+    cluster, server = filled(queries={"server_bytes_max": 1000 * MIB})
+    pending = held(cluster, server, COUNT)
+    cluster.pass_time(0.2)
+    cluster.readers(server)[0].threads.stalled = False
+    cluster.settle()
+    assert pending.outcome
+    server.machine.executor.memory.borrow(None).resize(800 * MIB)
+
+
+def test_many_cores_get_no_more_readers_than_half_of_the_room_holds(monkeypatch) -> None:
+    monkeypatch.setattr(sizing.Demand, "wanted", lambda _self, _running, _seconds, most, _: most)
+    cluster, server = filled(readers=None, cores=32, queries={"server_bytes_max": 1000 * MIB})
+    assert len(cluster.readers(server)) == 4
 
 
 def _part_of(whole: ClientTransaction, cluster: ReaderCluster, server: Server, number: int) -> Any:
