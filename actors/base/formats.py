@@ -29,7 +29,7 @@ format
 4        users' functions that require a right; addresses and nested metadata in the change log;
          typed requests between gateways and servers (``rpc/codec.py``); reports of memory;
          vouching; several databases; staged write sets
-5, 6     what the constants below name
+5 to 7   what the constants below name
 =======  ===========================================================================================
 
 What travels as a Python object, because it holds handles of actors, is a dataclass whose fields are
@@ -60,6 +60,7 @@ __all__ = [
     "ELEMENT_IDS",
     "IDENTITIES",
     "KEPT_TRIGGER_RUNS",
+    "LABEL_SETS",
     "MEMGRAPH_PRIVILEGES",
     "NESTED_PROPERTIES",
     "NEWEST",
@@ -82,7 +83,7 @@ __all__ = [
 _Class = TypeVar("_Class", bound=type)
 
 OLDEST = 1
-NEWEST = 6
+NEWEST = 7
 # The format of release 0.4.0. Servers and gateways talk to no older one.
 OLDEST_PEER = 5
 
@@ -125,6 +126,9 @@ MEMGRAPH_PRIVILEGES = 6
 READS_IN_PARTS = 6
 # From here on gateways ask readers, and a transaction may move from a reader to the leader.
 READER_TRANSACTIONS = 6
+
+# From here on one of Memgraph's rules may be for a set of labels (``Privilege.label_set``).
+LABEL_SETS = 7
 
 
 def require(needed: int, in_force: int, what: str) -> None:

@@ -6,13 +6,16 @@ use the database. Neither half alone is one of our privileges. So both are store
 written, with the action ``MEMGRAPH`` and their word as the key, and ``translated`` joins them when
 the roles of a user are summed. Where none of ours means the same, the user gets less.
 
-Source: Memgraph's manual, "Role-based access control" and "Multi-role users".
+Source: Memgraph's manual, "Role-based access control" and "Multi-role users", and its
+``src/auth/models.cpp``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final
+
+from msgspec import structs
 
 from rayft.actors.database.auth.roles import Privilege
 from rayft.graph.cypher.syntax.privileges import (
@@ -76,9 +79,12 @@ def may_manage(held: Iterable[Privilege]) -> bool:
     return not any(one == NO_DEFAULT_DATABASE or (one.denied and is_access(one)) for one in held)
 
 
-def translated(roles: Iterable[Sequence[Privilege]], *, manages: bool) -> Iterator[Privilege]:
+def translated(
+    roles: Iterable[Sequence[Privilege]], own: Iterable[Privilege], *, manages: bool
+) -> Iterator[Privilege]:
     """The privileges that some roles have in one database, with ours in the place of Memgraph's.
 
+    ``own`` are those that the user has without a role; they are one of ``roles``, too.
     ``manages`` is what ``may_manage`` says of all privileges of these roles.
     """
     theirs: list[Privilege] = []
@@ -91,6 +97,7 @@ def translated(roles: Iterable[Sequence[Privilege]], *, manages: bool) -> Iterat
                 yield one
             elif one.denied or (manages if one.key == "AUTH" else has_access):
                 theirs.append(one)
+    theirs += _narrowing(own, set(theirs))
     denied = {one.key for one in theirs if one.denied and not one.element}
     granted = {one.key for one in theirs if not one.element} - denied
     yield from _of_clauses(granted, denied)
@@ -98,6 +105,17 @@ def translated(roles: Iterable[Sequence[Privilege]], *, manages: bool) -> Iterat
     yield from _of_elements(nodes, NODE, granted, is_mixed)
     clauses = granted if _updates_what_it_reads(nodes) else granted - {"CREATE", "DELETE"}
     yield from _of_elements(edges, RELATIONSHIP, clauses, is_mixed)
+
+
+def _narrowing(own: Iterable[Privilege], counted: set[Privilege]) -> Iterator[Privilege]:
+    """A user's own grants on labels, for a database that only a role has opened.
+
+    They take the place of the rules for ``*`` there too, but allow nothing that those do not.
+    """
+    for one in own:
+        if one.action is _P.MEMGRAPH and one.name and not one.denied and one not in counted:
+            is_covered = structs.replace(one, name="", label_set="") in counted
+            yield one if is_covered else structs.replace(one, key="")
 
 
 def _updates_what_it_reads(rules: list[Privilege]) -> bool:

@@ -117,12 +117,18 @@ class Allowed:
 
 
 class Permissions:
-    """What the holder of some roles may do. With ``home_dropped``, no grant ON HOME counts."""
+    """What the holder of some roles may do. With ``home_dropped``, no grant ON HOME counts.
 
-    def __init__(self, roles: Sequence[Role], home_dropped: bool = False) -> None:
+    ``own`` are the privileges that the holder has without a role.
+    """
+
+    def __init__(
+        self, roles: Sequence[Role], home_dropped: bool = False, own: Sequence[Privilege] = ()
+    ) -> None:
         self._home_dropped = home_dropped
-        self._roles = roles
-        self._places = {place for role in roles for place in role.by_database}
+        self._own = own
+        self._roles = [*roles, Role(own)]
+        self._places = {place for role in self._roles for place in role.by_database}
         self._allowed: dict[tuple[int, bool], Allowed] = {}
         self.has_home_privileges = HOME_DATABASE in self._places
         # What holds on the DBMS, and in each database that no privilege names.
@@ -172,7 +178,7 @@ class Permissions:
         if all(each.action is not _P.MEMGRAPH for each in held):
             return Allowed(held)
         manages = may_manage(each for role in self._roles for each in role.privileges)
-        return Allowed(translated(by_role, manages=manages))
+        return Allowed(translated(by_role, self._own, manages=manages))
 
 
 def _covers(action: PrivilegeAction, names: Collection[str], name: str) -> bool:

@@ -5,8 +5,10 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from hashlib import blake2b
 from itertools import product
 from math import prod
 from typing import Any, Final, TypeAlias
@@ -88,9 +90,11 @@ class ChangePrivileges:
     to_roles: bool = True
     to_users: bool = False
     of_memgraph: bool = False
+    is_label_set: bool = False
 
 
 RoleRequest: TypeAlias = CreateRole | RenameRole | DropRole | ChangePrivileges
+_Privileges: TypeAlias = tuple[Privilege, ...]
 
 
 def refused(what: str, code: str = codes.STATEMENT_ARGUMENT_ERROR) -> GraphError:
@@ -189,9 +193,11 @@ def _change_privileges(
             role_named(users, name).privileges if user is None else set(user.privileges)
         )
         given, taken = ((), named) if change.verb.startswith("REVOKE") else (named, ())
-        if change.of_memgraph:
-            given, taken = _as_in_memgraph(change, given, taken, held, directory)
-            if change.action == PrivilegeAction.MEMGRAPH and any(map(is_access, given)):
+        if change.of_memgraph and change.action == PrivilegeAction.ACCESS:
+            given, taken = _access_as_in_memgraph(change, named, held, directory.default.number)
+        elif change.of_memgraph:
+            given, taken = _rules_as_in_memgraph(change, named, held, directory.default.number)
+            if any(map(is_access, given)):
                 _check_opens_nothing_else(name, user, users, directory)
         difference = RoleChange(
             name,
@@ -210,36 +216,68 @@ def _change_privileges(
     return UserChange(tuple(changed_users), roles=tuple(roles)) if roles or changed_users else None
 
 
-def _as_in_memgraph(
-    change: ChangePrivileges,
-    given: tuple[Privilege, ...],
-    taken: tuple[Privilege, ...],
-    held: Collection[Privilege],
-    directory: Directory,
-) -> tuple[tuple[Privilege, ...], tuple[Privilege, ...]]:
-    """Complete what one of Memgraph's statements gives to a grantee, and what it takes."""
-    default = directory.default.number
-    if change.action == PrivilegeAction.ACCESS:
-        if {one.database for one in (*given, *taken)}.isdisjoint((default, EVERY_DATABASE)):
-            return given, taken
-        if change.verb == "GRANT":
-            return given, (NO_DEFAULT_DATABASE,)
-        if change.verb != "REVOKE":
-            return given, taken
-        actions = {one.action for one in held if one != NO_DEFAULT_DATABASE}
-        if not change.databases and PrivilegeAction.MEMGRAPH in actions:  # * is each one there
-            taken += tuple(o for o in held if o.action is PrivilegeAction.ACCESS and not o.denied)
-        return (NO_DEFAULT_DATABASE,), taken
-    # A grantee has one word on each subject: the last. A restore may have moved it to a database.
-    width = 2 if change.verb == "GRANT ONLY" else 3
-    subjects = {(one.element, one.name, one.key)[:width] for one in (*given, *taken)}
-    theirs = (one for one in held if one.action is PrivilegeAction.MEMGRAPH and one not in given)
-    taken = tuple(one for one in theirs if (one.element, one.name, one.key)[:width] in subjects)
-    given = tuple(one for one in given if not (one.denied and one.key in NEVER_DENIED))
+def _access_as_in_memgraph(
+    change: ChangePrivileges, named: _Privileges, held: Collection[Privilege], default: int
+) -> tuple[_Privileges, _Privileges]:
+    """What GRANT, DENY or REVOKE DATABASE gives to a grantee, and what it takes.
+
+    In Memgraph a grantee has either all databases or a list, and the later one replaces the other.
+    """
+    if change.verb == "DENY" or not named:
+        return named, ()
+    grants = [one for one in held if one.action is PrivilegeAction.ACCESS and not one.denied]
+    narrows = change.verb == "GRANT" and Privilege(PrivilegeAction.ACCESS) in grants
+    replaced = tuple(o for o in grants if o not in named) if narrows or not change.databases else ()
+    names_default = any(one.database in (default, EVERY_DATABASE) for one in named)
+    if change.verb == "GRANT" and names_default:
+        return named, (*replaced, NO_DEFAULT_DATABASE)
+    if change.verb == "GRANT":
+        return (*named, NO_DEFAULT_DATABASE) if narrows else named, replaced
+    if change.verb == "REVOKE" and names_default:
+        return (NO_DEFAULT_DATABASE,), (*named, *replaced)
+    return (), named
+
+
+def _rules_as_in_memgraph(
+    change: ChangePrivileges, named: _Privileges, held: Collection[Privilege], default: int
+) -> tuple[_Privileges, _Privileges]:
+    """What a statement about Memgraph's clauses or labels gives to a grantee, and what it takes."""
+    subjects = {_subject(change, one) for one in named}
+    theirs = [one for one in held if one.action is PrivilegeAction.MEMGRAPH]
+    replaced = tuple(one for one in theirs if _subject(change, one) in subjects)
+    if change.verb == "REVOKE" and not replaced:
+        _check_no_other_rule_grants(named, theirs)
+    if change.verb.startswith("REVOKE"):
+        return (), replaced
+    given = tuple(one for one in named if not (one.denied and one.key in NEVER_DENIED))
     has_places = NO_DEFAULT_DATABASE in held or any(map(is_access, held))
     if change.verb.startswith("GRANT") and not has_places:
         given += (Privilege(PrivilegeAction.ACCESS, database=default),)
-    return given, taken
+    return given, tuple(one for one in replaced if one not in given)
+
+
+def _subject(change: ChangePrivileges, one: Privilege) -> tuple[object, ...]:
+    """What a privilege has in common with those that the statement replaces or revokes.
+
+    The database is no part of it, because a restore may have moved a denial to one.
+    """
+    if change.verb == "REVOKE" and not change.names:  # * clears the rules for labels, too
+        return one.element, one.key
+    if change.verb == "GRANT ONLY":
+        return one.element, one.name, one.label_set
+    is_revoked_denial = change.verb == "REVOKE DENY" and one.denied
+    return one.element, one.name, one.label_set, one.key, is_revoked_denial
+
+
+def _check_no_other_rule_grants(named: _Privileges, held: Iterable[Privilege]) -> None:
+    """Refuse a REVOKE that would silently leave what it names, since it matches no rule."""
+    revoked = {(one.element, one.name, one.key) for one in named}
+    for one in held:
+        if not one.denied and (one.element, one.name, one.key) in revoked:
+            raise refused(
+                f"{one.key} on :{one.name:.100} comes from a rule for another list of labels or "
+                "types. Revoke it with the list that SHOW PRIVILEGES FOR shows"
+            )
 
 
 def _check_opens_nothing_else(
@@ -294,10 +332,15 @@ def _privileges_of(change: ChangePrivileges, directory: Directory) -> tuple[Priv
         kinds,
         _numbers(change, directory),
         *(each or ("",) for each in (change.elements, names, change.keys)),
+        [_digest(names) if change.is_label_set else ""],
     ]
     if prod(map(len, parts[1:])) * len(change.grantees) > AT_ONCE_MAX:
         raise refused(f"One statement can name {AT_ONCE_MAX} privileges at most. Divide it")
     return tuple(dict.fromkeys(Privilege(action, *values) for values in product(*parts)))
+
+
+def _digest(names: Iterable[str]) -> str:
+    return blake2b(json.dumps(sorted(set(names))).encode(), digest_size=8).hexdigest()
 
 
 def _numbers(change: ChangePrivileges, directory: Directory) -> list[int]:

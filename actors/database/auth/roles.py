@@ -56,6 +56,9 @@ class Privilege(Struct, frozen=True, array_like=True, gc=False):
     element: str = ""  # NODE or RELATIONSHIP, for privileges on graphs
     name: str = ""  # a label, a type, a user, or a pattern for procedures or functions
     key: str = ""
+    # For Memgraph's rule on several labels or types, a digest of all its names. It decides only
+    # which later statements replace the privilege, so a release that skips it allows the same.
+    label_set: str = ""
 
 
 class RoleChange(Struct, frozen=True, array_like=True, gc=False):

@@ -133,8 +133,9 @@ _CHANGES: dict[str, type[Any]] = {kind.__name__: kind for kind in get_args(Chang
 def change_record(change: Change) -> dict[str, Any]:
     """Convert a change of users to the map that is sent to the leader."""
     record = {"change": type(change).__name__, **asdict(change)}
-    if record.get("of_memgraph") is False:  # which leaders before format 6 do not know
-        del record["of_memgraph"]
+    for flag in ("of_memgraph", "is_label_set"):  # which older leaders do not know
+        if record.get(flag) is False:
+            del record[flag]
     return record
 
 

@@ -263,9 +263,7 @@ class Users:
                 roles += self._former_denials.get(name, ())
             if len(self._permissions) >= _PERMISSIONS_MAX:
                 self._permissions.clear()
-            found = self._permissions[key] = Permissions(
-                [*roles, Role(user.privileges)], user.home_dropped
-            )
+            found = self._permissions[key] = Permissions(roles, user.home_dropped, user.privileges)
         return found
 
     def is_administrator(self, user: User) -> bool:

@@ -56,6 +56,8 @@ def users_change(
         guard.require(request, action)
     if isinstance(change, ChangePrivileges) and replica.format < formats.MEMGRAPH_PRIVILEGES:
         change = replace(change, of_memgraph=False)  # REVOKE DATABASE must not wait for an upgrade
+    if isinstance(change, ChangePrivileges) and replica.format < formats.LABEL_SETS:
+        change = replace(change, is_label_set=False)  # nor must a denial
     asker, has_ids = users.logged_in(request.login), replica.format >= formats.IDENTITIES
     unique = unique_text(replica.cluster_id, unique) if has_ids else ""
     decided = decide(change, users, replica.databases.directory, asker, unique)
@@ -79,6 +81,8 @@ def check_memgraph_privileges(change: UserChange, log_format: int) -> None:
     lists = (*(role.added for role in change.roles), *(user.privileges for user in change.users))
     if any(one.action is PrivilegeAction.MEMGRAPH for held in lists for one in held):
         formats.require(formats.MEMGRAPH_PRIVILEGES, log_format, "Memgraph's privileges")
+    if any(one.label_set for held in lists for one in held):
+        formats.require(formats.LABEL_SETS, log_format, "A rule for several labels")
 
 
 def identity(users: Users, name: str, *, current: bool) -> dict[str, Any]:

@@ -50,7 +50,7 @@ __all__ = ["FORMATS", "FORMAT_VERSION", "SnapshotMeta", "SnapshotStore", "mark_o
 
 FORMAT_VERSION = 6
 # The format of files by that of the log.
-FORMATS = {1: 3, 2: 4, 3: 5, 4: FORMAT_VERSION, 5: FORMAT_VERSION, 6: FORMAT_VERSION}
+FORMATS = {1: 3, 2: 4, 3: 5} | dict.fromkeys(range(4, formats.NEWEST + 1), FORMAT_VERSION)
 
 _INCOMING = "incoming.part"
 # How much larger than the last one the next image is taken to be.

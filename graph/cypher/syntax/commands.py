@@ -257,6 +257,7 @@ class ChangePrivileges(Action):
     to_roles: bool = True
     to_users: bool = False
     of_memgraph: bool = False  # then ``keys`` are its words for privileges or permissions
+    is_label_set: bool = False  # whether several ``names`` make one of Memgraph's rules together
 
 
 @dataclass(frozen=True, slots=True)

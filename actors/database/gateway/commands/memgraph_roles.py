@@ -83,7 +83,8 @@ def _subject(held: Held) -> str:
     if not privilege.element:
         return privilege.key
     kind = "LABEL" if privilege.element == NODE else "EDGE_TYPE"
-    return f"{kind} :{privilege.name}" if privilege.name else f"ALL {kind}S"
+    names = ", :".join(sorted(held.label_set)) or privilege.name
+    return f"{kind} :{names}" if names else f"ALL {kind}S"
 
 
 def _verdict(found: list[Held]) -> tuple[str, str]:

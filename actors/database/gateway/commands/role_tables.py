@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -58,6 +58,7 @@ class Held:
     graph: str
     role: str | None  # None for a user's own privilege
     user: str | None = None
+    label_set: Collection[str] = ()  # all names of its rule, if that has several
 
 
 async def fetch(context: Context, request: requests.StateRequest) -> _Listing:
@@ -137,10 +138,14 @@ def of_users(listing: _Listing, names: list[str]) -> Iterator[Held]:
 def _decoded(listing: _Listing, text: str, role: str | None, user: str | None) -> Iterator[Held]:
     """Yield encoded privileges, except those on databases that were dropped."""
     places = {EVERY_DATABASE: "*", HOME_DATABASE: "HOME"}
-    for privilege in decode_privileges(text):
+    privileges, label_sets = decode_privileges(text), dict[str, set[str]]()
+    for privilege in privileges:
+        if privilege.label_set:
+            label_sets.setdefault(privilege.label_set, set()).add(privilege.name)
+    for privilege in privileges:
         graph = places.get(privilege.database) or listing.databases.get(str(privilege.database))
         if graph is not None:
-            yield Held(privilege, graph, role, user)
+            yield Held(privilege, graph, role, user, label_sets.get(privilege.label_set, ()))
 
 
 async def _table(context: Context, held: Iterator[Held], form: str, *, for_users: bool) -> Table:
@@ -213,6 +218,7 @@ def privilege_text(held: Held) -> str:
     name, key = (quoted_name(each) if each else "*" for each in (privilege.name, privilege.key))
     if privilege.action is PrivilegeAction.MEMGRAPH:
         place = "NODES CONTAINING LABELS" if privilege.element == NODE else "EDGES OF TYPE"
+        name = ", :".join(map(quoted_name, sorted(held.label_set))) or name
         names = f":{name}" if privilege.name else name
         return f"{privilege.key} ON {place} {names}" if privilege.element else privilege.key
     words, place = definition.words, definition.scope.value

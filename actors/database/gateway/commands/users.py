@@ -120,6 +120,7 @@ def _role_change(context: Context, action: c.Action) -> Change:
     is_known = not view.serving_leader or view.has_format(view.serving_leader, needed)
     if action.action is PrivilegeAction.MEMGRAPH and not is_known:
         formats.require(needed, 0, "Memgraph's privileges")
+    knows_sets = not view.serving_leader or view.has_format(view.serving_leader, formats.LABEL_SETS)
     return role_changes.ChangePrivileges(
         action.verb,
         action.action.value,
@@ -132,6 +133,7 @@ def _role_change(context: Context, action: c.Action) -> Change:
         to_roles=action.to_roles,
         to_users=action.to_users,
         of_memgraph=action.of_memgraph and is_known,
+        is_label_set=action.is_label_set and knows_sets,
     )
 
 

@@ -107,8 +107,10 @@ def _on_elements(
 ) -> Action:
     names = () if reader.accept("*") else reader.list_of(lambda: _label(reader))
     change = replace(change, elements=(_PLACES[place],), names=names, keys=words)
+    if len(set(names)) > 1 and place not in _OLDER_PLACES:
+        change = replace(change, is_label_set=True)
     if words == ("NOTHING",):
-        verb = "DENY" if change.verb == "GRANT" else change.verb
+        verb = "REVOKE DENY" if change.verb == "REVOKE" else "DENY"
         change = replace(change, verb=verb, keys=_PERMISSIONS)
     elif place in _OLDER_PLACES and change.verb == "GRANT":
         if names and place == "LABELS":

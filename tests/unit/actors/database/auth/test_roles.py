@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from dataclasses import fields
 from typing import Any
 
@@ -19,6 +20,7 @@ from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.cypher.syntax.privileges import DEFINITIONS, Qualifier, Scope
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction as P
 from rayft.graph.errors import GraphError
+from rayft.graph.privileges import Action
 
 HASH = "$scrypt$ln=1,r=1,p=1$AAAA$AAAA"
 SHOP, BANK = DatabaseRecord(1, "shop", aliases=("store",)), DatabaseRecord(2, "bank")
@@ -224,3 +226,28 @@ def test_the_last_administrator_cannot_be_locked_out(statements: list[str]) -> N
 def test_what_is_refused_says_why(statement: str, said: str) -> None:
     with pytest.raises(GraphError, match=said):
         State(statement)
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_memgraphs_statements_never_show_more_than_its_rules_do(seed: int) -> None:
+    rng, state = random.Random(seed), State("GRANT DATABASE shop TO r", "GRANT MATCH TO r")
+    granted: dict[tuple[str, str], bool] = {}  # by labels and permission; no label stands for *
+    lists = ["", "A", "B", "AB", "BC"]
+    for _ in range(150):
+        verb, key = rng.choice(["GRANT", "DENY", "REVOKE"]), rng.choice(["READ", "UPDATE"])
+        labels = rng.choice(lists)
+        names = ", ".join(f":{label}" for label in labels) or "*"
+        try:
+            state.run(f"{verb} {key} ON NODES CONTAINING LABELS {names} TO r")
+        except GraphError:
+            assert verb == "REVOKE" and (labels, key) not in granted
+        if verb != "REVOKE":
+            granted[labels, key] = verb == "GRANT"
+        else:
+            for each in [labels] if labels else lists:
+                granted.pop((each, key), None)
+        rule = state.bob().restrictions.rule(Action.TRAVERSE, of_nodes=True)
+        for node in ("A", "B", "C", "D", "AC", "BD"):
+            matching = {each for each, _ in granted if set(each) & set(node)} or {""}
+            reads = {granted.get((each, "READ")) for each in matching} - {None} == {True}
+            assert rule.allows(node) == reads or (reads and len(node) > 1), (node, granted)

@@ -217,10 +217,47 @@ def test_all_databases_can_be_revoked_at_once(site):
     assert (user.sees(), user.sees("tenant")) == (None, None)
 
 
-def test_revoking_a_database_is_as_before_for_other_roles(site):
+def test_a_database_takes_the_place_of_all_databases(site):
+    user = Person(site, "GRANT ALL PRIVILEGES TO $r", *EVERYTHING, "GRANT DATABASE * TO $r")
+    user.run("GRANT DATABASE tenant TO $r")
+    assert (user.sees(), user.may("tenant")) == (None, set(TRIALS) - {"users"})
+
+
+def test_a_users_own_rule_narrows_a_role_in_each_database(site):
+    user = Person(site, "GRANT DATABASE tenant TO $r", "GRANT MATCH, SET TO $r", *EVERYTHING)
+    user.run(f"GRANT READ {NODES} :Point TO $u")
+    assert (user.sees("tenant"), user.may("tenant")) == ("ps", set())
+
+
+@pytest.mark.parametrize(
+    ("script", "sees"),
+    [
+        ("GRANT READ @ :Point; REVOKE * @ *", []),
+        ("GRANT READ @ :Point, :Secret; REVOKE LABELS *", []),
+        ("GRANT READ @ :Point; REVOKE UPDATE @ *", "p"),
+        ("DENY READ @ :Point, :Secret; GRANT READ @ :Point", []),
+        ("DENY READ @ :Secret; GRANT READ @ :Point, :Secret", "p"),
+        ("DENY READ @ :Point, :Secret; GRANT READ @ :Secret, :Point", "ps"),
+        ("GRANT READ @ *; GRANT NOTHING @ :Point, :Secret; REVOKE * @ :Point", []),
+        ("GRANT READ @ *; GRANT NOTHING @ :Secret; REVOKE NOTHING @ *", "p"),
+        ("GRANT READ @ *; GRANT NOTHING @ :Secret; REVOKE NOTHING @ :Secret", "ps"),
+    ],
+)
+def test_which_rules_a_statement_replaces(site, script, sees):
+    texts = script.replace("@", NODES).split("; ")
+    statements = (f"{text} {'FROM' if 'REVOKE' in text else 'TO'} $r" for text in texts)
+    assert Person(site, "GRANT MATCH TO $r", *statements).sees() == sees
+
+
+def test_a_part_of_a_rule_cannot_be_revoked(site):
+    user = Person(site, f"GRANT READ {EDGES} :B, :A TO $r")
+    with pytest.raises(ClientError, match="another list of labels"):
+        user.run(f"REVOKE READ {EDGES} :A FROM $r")
+    assert user.run("SHOW PRIVILEGES FOR $r") == [["EDGE_TYPE :A, :B", "READ", "GRANTED TO ROLE"]]
+
+
+def test_revoking_all_databases_leaves_no_privilege(site):
     user = Person(site, "GRANT DATABASE neo4j TO $r", "REVOKE DATABASE * FROM $r")
-    assert [row[1] for row in user.run("SHOW ROLE $r PRIVILEGES")] == ["access"]
-    user.run("REVOKE DATABASE neo4j FROM $r")
     assert user.run("SHOW ROLE $r PRIVILEGES") == []
     assert user.run("SHOW ROLE $r PRIVILEGES AS REVOKE COMMANDS") == []
 
@@ -254,6 +291,7 @@ def test_what_is_shown(site):
 def test_the_commands_that_are_shown_make_and_undo_the_same_role(site):
     user = Person(site, "DENY ALL PRIVILEGES TO $r", "GRANT MATCH TO $r")
     user.run(f"GRANT READ {NODES} :`a b` TO $r", f"GRANT NOTHING {EDGES} * TO $r")
+    user.run(f"DENY READ {NODES} :`a b`, :C TO $r")
     rows = sorted(user.run("SHOW PRIVILEGES FOR $r"))
     made = [text for (text,) in user.run("SHOW ROLE $r PRIVILEGES AS COMMANDS")]
     user.run(*(text for (text,) in user.run("SHOW ROLE $r PRIVILEGES AS REVOKE COMMANDS")))
@@ -318,6 +356,15 @@ def test_a_database_can_be_revoked_in_a_log_of_format_5():
         cluster.ask(ChangeUsers, change=Packer().pack(change_record(change)))
         public = cluster.servers[1].machine.replica.users.roles["PUBLIC"]
         assert len(public.privileges) == count_of_privileges
+
+
+def test_each_label_has_its_own_rule_in_a_log_of_format_6():
+    cluster = LittleCluster(1, newest_format=6)
+    rule = {"elements": ("NODE",), "names": ("A", "B"), "keys": ("READ",), "is_label_set": True}
+    change = ChangePrivileges("DENY", "memgraph", ("PUBLIC",), of_memgraph=True, **rule)
+    cluster.ask(ChangeUsers, change=Packer().pack(change_record(change)))
+    held = cluster.servers[1].machine.replica.users.roles["PUBLIC"].privileges
+    assert [(one.name, one.label_set) for one in held if one.denied] == [("A", ""), ("B", "")]
 
 
 def test_a_restore_does_not_take_a_revoked_database_for_a_denial(tmp_path):
