@@ -16,6 +16,10 @@ elsewhere, and by address alone, with more patience, for those who try one name 
 Three mistakes are free; from then on each doubles the wait. The table is bounded: who has been
 quiet for longest is forgotten first. Processes to which connections are dealt have new passwords
 checked by the gateway's first process, so there is one such table.
+
+During a wait no password is compared, since accepting the right one would answer every guess. But
+an application may share its address with the guesser, behind a proxy for instance. So where a user
+has logged on before, logins take turns instead (``_KnownAddress``).
 """
 
 from __future__ import annotations
@@ -29,6 +33,7 @@ import time
 from collections import OrderedDict
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, dataclass, fields
+from math import ceil, inf
 from typing import TYPE_CHECKING, Any
 
 from rayft.actors.base.errors import NotDone, NotLeader, OutcomeUnknown, Overloaded
@@ -65,6 +70,10 @@ _PACKER = Packer()
 PROVEN_MAX = 10_000
 # Clients whose passwords wait for being hashed: the last of them waits half a minute.
 WAITING_MAX = 100
+# At an address where the user has logged on, each guess delays the next login by so much.
+GUESS_SECONDS = 1.0
+# A login waits so long for its turn there. This is less than a sibling waits for its answer.
+TURN_SECONDS_MAX = 15.0
 # How long a leader may take to confirm a "no" before the own server's is taken for final.
 CONFIRM_SECONDS = 3.0
 # A new cluster gets its first administrator a moment after its first leader.
@@ -107,6 +116,15 @@ class _Identity:
     users: int
 
 
+@dataclass(slots=True)
+class _KnownAddress:
+    """An address from which a user has logged on with the present password."""
+
+    next_turn: float = -inf
+    # The digest of the last wrong password. Clients that repeat an outdated one are not guessing.
+    last_guess: bytes = b""
+
+
 class Authenticator:
     """Checks the credentials of a gateway's clients. It belongs to the event loop."""
 
@@ -123,7 +141,8 @@ class Authenticator:
         self._failures = LoginFailures(clock)
         self._key = secrets.token_bytes(32)
         self._proven: OrderedDict[int, bytes] = OrderedDict()  # by login
-        self._turn = asyncio.Lock()  # one password at a time
+        self._known: OrderedDict[tuple[int, str], _KnownAddress] = OrderedDict()  # by login, too
+        self._hashing = asyncio.Lock()  # one password at a time
         self._waiting = 0
         self._first = ""  # the meeting place of the process that checks passwords for this one
         self._tokens: TokenVerifier | None = None
@@ -160,8 +179,8 @@ class Authenticator:
         return Login(identity.login, name)
 
     async def _prove(self, name: str, password: str, host: str) -> _Identity:
-        identity = await self._identify(name)
-        if self._is_proven(identity, password):
+        identity, address = await self._identify(name), address_key(host)
+        if await self._prove_in_turn(identity, password, address):
             return identity
         if self._waiting >= WAITING_MAX:
             raise Overloaded(
@@ -170,26 +189,50 @@ class Authenticator:
             )
         self._waiting += 1
         try:
-            async with self._turn:
-                return await self._prove_slowly(identity, name, password, host)
+            proven = await self._ask_first(name, password, host) if self._first else None
+            if proven is None:
+                async with self._hashing:
+                    proven = await self._prove_slowly(identity, name, password, host)
         finally:
             self._waiting -= 1
+        self._known.setdefault((proven.login, address), _KnownAddress())
+        if len(self._known) > PROVEN_MAX:
+            self._known.popitem(last=False)
+        return proven
+
+    async def _prove_in_turn(self, identity: _Identity, password: str, address: str) -> bool:
+        """Compare a password with the remembered one, if the user has logged on from ``address``.
+
+        A guess is counted before its wait, so more connections or hanging up gain nothing.
+        """
+        known, now = self._known.get((identity.login, address)), self._clock()
+        if known is None:
+            return False
+        self._known.move_to_end((identity.login, address))
+        wait, digest = known.next_turn - now, self._digest(identity, password)
+        if wait > (0.0 if self._first else TURN_SECONDS_MAX) or digest == known.last_guess:
+            return False
+        is_right = self._is_proven(identity, password)
+        if not (is_right or identity.suspended):
+            # A sibling leaves the next logins to the first process, so that there is one queue.
+            delay = FORGET_SECONDS if self._first else GUESS_SECONDS
+            earliest = now - (FREE_BY_USER - 1) * GUESS_SECONDS
+            known.next_turn, known.last_guess = max(known.next_turn, earliest) + delay, digest
+        if wait > 0:
+            await asyncio.sleep(wait)
+        return is_right
 
     async def _prove_slowly(
         self, identity: _Identity, name: str, password: str, host: str
     ) -> _Identity:
-        if self._first and self._is_proven(identity, password):
-            return identity
-        if self._first and (proven := await self._ask_first(name, password, host)):
-            return proven
         wait = self._failures.wait(name, host)
         if wait > 0:
             raise LoginRefused(
                 codes.AUTHENTICATION_RATE_LIMIT,
-                f"Too many wrong passwords. Try again in {wait:.0f} s or later.",
+                f"Too many wrong passwords. Try again in {ceil(wait)} s or later.",
                 name if identity.password else "",
             )
-        if self._is_proven(identity, password):  # by a connection that came with it
+        if self._is_proven(identity, password):  # by another connection
             return identity
         if not await self._matches(identity, password):
             newer = await self._confirm(name, identity)

@@ -7,6 +7,7 @@ import secrets
 import sys
 from base64 import b64encode
 from collections.abc import Iterator
+from types import SimpleNamespace
 from typing import Any
 
 import neo4j
@@ -94,11 +95,12 @@ def test_the_processes_of_a_gateway_count_wrong_passwords_together(cluster: Bolt
         serving = asyncio.create_task(first.serve_siblings(place))
         await asyncio.sleep(0)
         found += [await outcome(process, "wrong") for process in (*siblings, first, siblings[1])]
+        found.append(await outcome(siblings[0], password))  # which that process remembers
         found.append(await outcome(siblings[2], password, "192.0.2.2"))
         serving.cancel()
         return found
 
-    refused = ["Unauthorized"] * 3 + ["AuthenticationRateLimit"] * 2
+    refused = ["Unauthorized"] * 3 + ["AuthenticationRateLimit"] * 3
     assert cluster.wait(test()) == [name, *refused, name]
 
 
@@ -251,6 +253,55 @@ def test_guessing_costs_time(cluster: BoltCluster) -> None:
     assert found == ["Security.Unauthorized"] * 3 + ["Security.AuthenticationRateLimit"]
     assert code(cluster, zoe, server=3) == "Security.AuthenticationRateLimit"
     assert code(cluster, zoe, server=1) == ""
+
+
+class Logins:
+    """The logins of a new user at a gateway whose clock stands still, and how long each waits."""
+
+    def __init__(self, cluster: BoltCluster, name: str, patch: pytest.MonkeyPatch) -> None:
+        self.cluster, (self.name, _) = cluster, new_user(cluster, name)
+        settings = AuthenticationSettings(enabled=True)
+        self.authenticator = Authenticator(cluster.routers[1], settings, lambda: 0.0)
+        without_sleep = SimpleNamespace(**vars(asyncio) | {"sleep": self._sleep})
+        patch.setattr(sys.modules[Authenticator.__module__], "asyncio", without_sleep)
+        assert self.attempt("secret") == ("accepted", 0)
+
+    async def _sleep(self, seconds: float) -> None:
+        self.waited += seconds
+
+    def attempt(self, password: str, host: str = "192.0.2.1", name: str = "") -> tuple[str, float]:
+        token = {"scheme": "basic", "principal": name or self.name, "credentials": password}
+        self.waited = 0.0
+        try:
+            self.cluster.wait(self.authenticator.log_on(token, host))
+        except LoginRefused as error:
+            return error.code.rpartition(".")[2], self.waited
+        return "accepted", self.waited
+
+
+def test_a_remembered_password_cannot_be_guessed_during_the_wait(
+    cluster: BoltCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    logins = Logins(cluster, "remembered", monkeypatch)
+    for number in range(3):
+        logins.attempt(f"guess {number}", "192.0.2.9")
+    assert logins.attempt("secret", "192.0.2.9") == ("AuthenticationRateLimit", 0)
+    assert logins.attempt("secret") == ("accepted", 0)
+
+
+def test_guesses_from_an_applications_address_take_turns_with_it(
+    cluster: BoltCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    logins = Logins(cluster, "proxied", monkeypatch)
+    for number in range(40):  # neither of these is a guess at this user's password
+        logins.attempt("outdated")
+        logins.attempt("any", name=f"other{number}")
+    assert logins.attempt("secret") == ("accepted", 0)
+    assert [logins.attempt(f"guess {number}")[1] for number in range(5)] == [0, 0, 1, 2, 3]
+    assert logins.attempt("secret") == logins.attempt("secret") == ("accepted", 4)
+    for number in range(15):
+        logins.attempt(f"further guess {number}")
+    assert logins.attempt("secret") == logins.attempt("wrong") == ("AuthenticationRateLimit", 0)
 
 
 def test_a_new_password_ends_what_was_opened_with_the_old_one(cluster: BoltCluster) -> None:
