@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from pathlib import Path
 from random import Random
 from statistics import median
@@ -18,7 +18,6 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from neo4j.time import DateTime
 
 from rayft.graph.engine import Engine, Transaction
-from rayft.graph.shared_runs import run_shared
 from rayft.graph.storage.store import IdAllocator, Root
 
 _NOW = DateTime(2024, 1, 1)
@@ -48,13 +47,6 @@ class Bench:
             self.engine, self.root, self.allocator, now=_NOW, random=_RANDOM, read_only=True
         )
         return transaction.run(self.engine.prepare(text), parameters).rows()
-
-    def batch(self, text: str, parameters: Sequence[dict[str, Any]]) -> None:
-        prepared = self.engine.prepare(text)
-        requests = [(prepared, values) for values in parameters]
-        outcome = run_shared(self.root, self.allocator, requests, now=_NOW, random=_RANDOM)
-        assert outcome is not None and outcome.root is not None, "the plan allows a shared run"
-        self.root = outcome.root
 
     def measure(
         self, name: str, action: Callable[[int], object], rounds: int, per: int = 1
@@ -98,22 +90,8 @@ def points(bench: Bench) -> None:
     )
     create = "CREATE (:User {id: $id, name: $name})"
     bench.measure("create, one", lambda i: bench.run(create, id=100_000 + i, name=f"new {i}"), 3000)
-    bench.measure(
-        "create, batch of 64, each",
-        lambda i: bench.batch(
-            create, [{"id": 1_000_000 + i * 64 + k, "name": "b"} for k in range(64)]
-        ),
-        300,
-        64,
-    )
     update = "MATCH (n:User {id: $id}) SET n.property = -1"
     bench.measure("update by index, one", lambda i: bench.run(update, id=i % 9_999 + 1), 2000)
-    bench.measure(
-        "update by index, batch of 64, each",
-        lambda i: bench.batch(update, [{"id": (i * 64 + k) % 9_999 + 1} for k in range(64)]),
-        300,
-        64,
-    )
     edge = "MATCH (a:User {id: $a}), (b:User {id: $b}) CREATE (a)-[:Temp]->(b)"
     bench.measure("edge by index, one", lambda i: bench.run(edge, a=i % 99 + 1, b=7), 2000)
     merge = "MERGE (n:User {id: $id}) ON CREATE SET n.x = 1 ON MATCH SET n.x = 2"

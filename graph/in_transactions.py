@@ -153,7 +153,7 @@ class BatchedStatement:
         self._inner: BatchedStatement | None = None  # of the periodic call that is being run
         self._budget = Budget(limits)
         self._context = Context(
-            Root.empty(), self._parameters, now, random, None, self._budget.check, self._budget
+            Root.empty(), self._parameters, now, random, self._budget.check, self._budget
         )
         self._until_zero: str | None = None
         self._prepared = replace(prepared, mode=Mode.RUN, may_batch=False, literals={})

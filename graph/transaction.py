@@ -20,7 +20,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from rayft.graph.cypher.codegen import NEVER, Policy, run_piece
-from rayft.graph.cypher.operators.base import ONE_ROW, Execution, by_bytes
+from rayft.graph.cypher.operators.base import Execution, by_bytes
 from rayft.graph.cypher.operators.profile import Profile, ProfiledBudget
 from rayft.graph.cypher.operators.writes.statement_writer import StatementWriter
 from rayft.graph.cypher.reports.explain import describe
@@ -54,7 +54,7 @@ if TYPE_CHECKING:
 
     from rayft.graph.engine import Engine
 
-__all__ = ["Transaction", "new_execution"]
+__all__ = ["Transaction"]
 
 ACCESS_MODE = "Neo.ClientError.Statement.AccessMode"
 TRANSACTION_FAILED = "Neo.ClientError.Transaction.TransactionTerminated"
@@ -77,7 +77,6 @@ class Transaction:
         "_engine",
         "_explicit",
         "_has_schema",
-        "_limits",
         "_loans",
         "_overlay",
         "_pending",
@@ -86,6 +85,7 @@ class Transaction:
         "began",
         "code_generation",
         "failed",
+        "limits",
         "random",
         "read_only",
         "write_set",
@@ -138,7 +138,8 @@ class Transaction:
         self._has_schema = False  # as ``write_set`` would say, after a look at all its steps
         self.failed = False
         self._allocator = allocator
-        self._limits = limits
+        # Of the next statement. They may be replaced by limits with the same restrictions.
+        self.limits = limits
         # For the memory of its writes, each with the number of steps up to its statement's end.
         self._loans: tuple[tuple[int, Loan], ...] = ()
         self.began = now
@@ -265,13 +266,13 @@ class Transaction:
         return self._read(prepared, executable, parameters, part)
 
     def _execution(self, prepared: Prepared, parameters: Mapping[str, Any]) -> Execution:
-        profile = Profile(self._limits.clock) if prepared.mode is Mode.PROFILE else None
+        profile = Profile(self.limits.clock) if prepared.mode is Mode.PROFILE else None
         now = self.began if self._clock is None else self._clock()
-        world = (now, self.random, self._limits)
-        execution = new_execution(self.root, parameters, *world, prepared.argument, profile)
-        execution.context.begun = self.began
-        execution.context.prepare = self._engine.prepare
-        return execution
+        limits = self.limits
+        budget = Budget(limits) if profile is None else ProfiledBudget(limits, profile)
+        context = Context(self.root, parameters, now, self.random, budget.check, budget)
+        context.begun, context.prepare = self.began, self._engine.prepare
+        return Execution(context, budget, prepared.argument, limits.chunk_rows, profile=profile)
 
     # ----------------------------------------------------------------- generated functions
 
@@ -304,7 +305,7 @@ class Transaction:
             return None
         graph = self._writable() if writes else self._overlay or self.root
         new_context, counters = partial(self._context, parameters), None
-        columns = generated.run(policy, graph, parameters, self._limits, new_context)
+        columns = generated.run(policy, graph, parameters, self.limits, new_context)
         if columns is None:
             if writes:
                 self._overlay = None  # it may hold a part of this statement
@@ -328,7 +329,7 @@ class Transaction:
             self._pending and len(self._pending.steps) > _PENDING_STEPS_MAX
         ):
             root = self.root
-            self._overlay = Overlay(root, self._allocator, self._limits.nested_properties)
+            self._overlay = Overlay(root, self._allocator, self.limits.nested_properties)
         return self._overlay
 
     def _keep_changes(self) -> Counters | None:
@@ -337,13 +338,13 @@ class Transaction:
         write_set, counters = self._overlay.take_changes()
         if write_set.empty:
             return counters
-        memory = self._limits.memory
+        memory = self.limits.memory
         if memory is not None and memory.refusing and growth_bytes(self.base, write_set):
             self._overlay = None
             return None  # the operators will say why
         if self._pending is not None:
             self._pending.extend(write_set)
-        elif (self._explicit or self._shared) and self._limits.restrictions is None:
+        elif (self._explicit or self._shared) and self.limits.restrictions is None:
             self._pending = write_set
         else:  # an overlay knows neither privileges nor hidden keys, so a view is asked at once
             self._overlay = None
@@ -372,7 +373,7 @@ class Transaction:
     ) -> Result:
         execution = self._execution(prepared, parameters)
         execution.context.check_deleted = False  # only a statement that writes can meet them
-        division, limits = executable.division, self._limits
+        division, limits = executable.division, self.limits
         is_constant = self.read_only or (self._shared and self.write_set.empty)
         if part[1] > 1:
             chunks = one_part(executable.plan, executable.operator, execution, *part)
@@ -442,7 +443,7 @@ class Transaction:
         What one has done is taken back if it fails, so ON ERROR means what it says.
         """
         run = BatchedStatement(
-            prepared, parameters, now=self.began, random=self.random, limits=self._limits
+            prepared, parameters, now=self.began, random=self.random, limits=self.limits
         )
         self._own_root()
         while (step := run.next(lambda: self.root.fork())) is not None:
@@ -470,7 +471,7 @@ class Transaction:
         command = prepared.schema_command
         execution = self._execution(prepared, parameters)
         given = evaluated_options(command, execution.context)
-        root, nested = stored_root(self.root), self._limits.nested_properties
+        root, nested = stored_root(self.root), self.limits.nested_properties
         if command.target == "ttl":
             step = ttl_write_set(command.action, given, root.schema, execution.context.now)
         else:
@@ -577,21 +578,6 @@ def _pieces(chunks: Iterator[Chunk], rows: list[int]) -> Iterator[Chunk]:
 def _open(reference: weakref.ref[_Cursor]) -> bool:
     cursor = reference()
     return cursor is not None and not cursor.finished
-
-
-def new_execution(
-    root: Root,
-    parameters: Mapping[str, Any],
-    now: Moment,
-    random: Random,
-    limits: QueryLimits,
-    argument: Chunk = ONE_ROW,
-    profile: Profile | None = None,
-) -> Execution:
-    """Create the state of one run of a plan, with its budget and context."""
-    budget = Budget(limits) if profile is None else ProfiledBudget(limits, profile)
-    context = Context(root, parameters, now, random, None, budget.check, budget)
-    return Execution(context, budget, argument, limits.chunk_rows, profile=profile)
 
 
 def _materialised(

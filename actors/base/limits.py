@@ -98,8 +98,7 @@ WRITE_BATCH_MAX = 512
 TRIAL_SECONDS = 0.015
 # The count begins after so long by the clock: asking for processor time is a system call.
 TRIAL_UNCOUNTED_SECONDS = 0.001
-# The same for a run that many writes share, and by the clock for a write that mostly waits.
-SHARED_TRIAL_SECONDS = 0.1
+# The same by the clock, for a write that mostly waits.
 TRIAL_ELAPSED_SECONDS_MAX = 0.25
 # A statement or COMMIT that works on more rows at once runs beside other writes, and so does CREATE
 # INDEX or CREATE CONSTRAINT in a graph with more entities. So many take some tens of milliseconds.

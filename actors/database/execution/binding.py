@@ -19,6 +19,7 @@ from rayft.actors.database.execution.needs import Demand, rights_for
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.rights import Guard
 from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.requests import Request
 from rayft.graph.cypher.parser.masking import ALL_LITERALS, masked_text
 from rayft.graph.cypher.statements.prepared import Shape
@@ -41,7 +42,6 @@ class Bound(Struct, frozen=True):
     record: DatabaseRecord
     rights: frozenset[Demand]  # that its text needs
     writes: bool  # to the graph, the schema or the projections
-    limits: QueryLimits  # without a deadline
     query: str  # with its literals masked, for the query log
 
 
@@ -73,24 +73,46 @@ class Binder:
         self._engine_for = engine_for
         self._bindings: dict[tuple[Any, ...], Bound] = {}
         self._queries: dict[Shape, str] = {}
+        self._contexts: dict[tuple[Any, ...], StatementContext] = {}
+        self.guard.version += 1
 
     def engine(self, record: DatabaseRecord) -> Engine:
         """The engine for a database's language and dialect. Databases share engines and plans."""
         return self._engine_for(record.language, record.dialect)
 
-    def bind(self, request: Request, record: DatabaseRecord, prepared: Prepared) -> Bound:
-        """Check that a request's user may run a statement. Raises as the ``Guard`` does."""
-        shape, version = prepared.shape, self.guard.version
-        key = shape, record.number, request.login, request.token_user, request.impersonated
+    def context(self, request: Request, record: DatabaseRecord) -> StatementContext:
+        """The context of a request's user in a database, without a transaction or a deadline."""
+        key = record.number, request.login, request.token_user, request.impersonated
+        version, found = self.guard.version, self._contexts.get(key)
+        if found is not None and found.version == version and found.database is record:
+            return found
+        user = Request(login=key[1], token_user=key[2], impersonated=key[3])
+        limits = QueryLimits(
+            clock=self._runtime.clock,
+            memory_bytes_max=self.settings.bytes_max,
+            authorize=partial(self.guard.authorize, user, record),
+            caller=_no_caller,
+            restrictions=self.guard.restrictions(user, record),
+            nested_properties=self.settings.allows_nested(record),
+        )
+        if len(self._contexts) >= BINDINGS_MAX:
+            self._contexts = {}
+        found = StatementContext(version, user, record, self.engine(record), self._runtime, limits)
+        self._contexts[key] = found
+        return found
+
+    def bind(self, context: StatementContext, prepared: Prepared) -> Bound:
+        """Check that a context's user may run a statement. Raises as the ``Guard`` does."""
+        shape, user, record = prepared.shape, context.user, context.database
+        key = shape, record.number, user.login, user.token_user, user.impersonated
         bound = self._bindings.get(key)
-        if bound is not None and bound.version == version and bound.record is record:
+        if bound is not None and bound.version == context.version and bound.record is record:
             return bound
-        user = Request(login=key[2], token_user=key[3], impersonated=key[4])
         rights, text = rights_for(prepared), shape.text or prepared.text
         self.guard.check_rights(user, record, rights)
         writes = prepared.kind in ("write", "schema") and prepared.mode is not Mode.EXPLAIN
-        query, query_limits = self._queries.get(shape) or _masked(text), self.limits(user, record)
-        bound = Bound(version, record, frozenset(rights), writes, query_limits, query)
+        query = self._queries.get(shape) or _masked(text)
+        bound = Bound(context.version, record, frozenset(rights), writes, query)
         if len(self._bindings) >= BINDINGS_MAX or len(self._queries) > SHAPES_MAX:
             self._bindings, self._queries = {}, {}
         if len(text) <= KEPT_CHARS_MAX:  # the engine keeps no longer ones
@@ -100,17 +122,6 @@ class Binder:
     def holds(self, bound: Bound, record: DatabaseRecord) -> bool:
         """Whether nothing has changed since a statement was bound."""
         return bound.version == self.guard.version and bound.record is record
-
-    def limits(self, user: Request, record: DatabaseRecord) -> QueryLimits:
-        """What the statements of a request's user may use in a database, apart from time."""
-        return QueryLimits(
-            clock=self._runtime.clock,
-            memory_bytes_max=self.settings.bytes_max,
-            authorize=partial(self.guard.authorize, user, record),
-            caller=_no_caller,
-            restrictions=self.guard.restrictions(user, record),
-            nested_properties=self.settings.allows_nested(record),
-        )
 
 
 def _masked(text: str) -> str:

@@ -19,6 +19,7 @@ from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.execution.needs import Demand
 from rayft.actors.database.execution.query_threads import checkpoint
 from rayft.actors.database.execution.stages import MOVES, PAST_ABORT, Event, Stage
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.dialects import HANDLE_DIALECT
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Request, Statement
@@ -72,6 +73,7 @@ class OpenTransaction(Struct, eq=False):
     stage: Stage = Stage.BLOCKED
     aborted: Reason | None = None
     running: Request | None = None  # its request that is not answered yet
+    context: StatementContext | None = None  # ``Executor.context_of`` makes it
     view: View | None = None  # the state that it reads
     position: Position | None = None  # if it reads the past
     present: Root | None = None  # then, the graph as it was when the transaction began

@@ -51,6 +51,7 @@ from rayft.actors.database.execution.results import Cursor, whole_reply
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.scheduler import Outcome, Replies, Scheduler
 from rayft.actors.database.execution.stages import Event, Stage
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
@@ -69,12 +70,10 @@ from rayft.actors.database.rpc.requests import (
     SetLanguage,
 )
 from rayft.bolt.records import decode_parameters
-from rayft.graph.cypher.runtime.budget import Caller, QueryLimits
-from rayft.graph.engine import Engine, Prepared, Result, Transaction
+from rayft.graph.cypher.runtime.budget import Caller
+from rayft.graph.engine import Engine, Prepared, Result
 from rayft.graph.errors import GraphError
-from rayft.graph.privileges import Restrictions
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
-from rayft.graph.storage.store import Root
 
 __all__ = ["Executor"]
 
@@ -205,9 +204,9 @@ class Executor:
         """
         statement, transaction = context.statement, context.transaction
         assert statement is not None and transaction is not None, "the dispatcher has opened it"
-        record = context.database.record
-        prepared = self.binder.engine(record).prepare(statement.query)
-        bound = self.binder.bind(context.request, record, prepared)
+        own = self.context_of(transaction)
+        prepared = own.engine.prepare(statement.query)
+        bound = self.binder.bind(own, prepared)
         context.prepared, context.bound = prepared, bound
         transaction.rights |= bound.rights
         transaction.bound = transaction.bound or bound
@@ -348,69 +347,45 @@ class Executor:
         """Start or restart a transaction on its view. Its client must have seen no result yet."""
         database, view = transaction.database, transaction.view
         assert view is not None, "the transaction has begun"
-        query_limits = self.limits_of(transaction)
+        own = self.context_of(transaction)
         if not transaction.may_write:
-            explicit = not transaction.autocommit
-            transaction.work = self.reader(database, view.root, query_limits, explicit=explicit)
+            clock = None if transaction.autocommit else self.runtime.now
+            transaction.work = own.begin(view.root, clock=clock)
             return view
         newest, begin = database.leader_view, transaction.request
         if newest is not None and newest.term == view.term and newest.index >= view.index:
             view = transaction.view = newest
         assert view.ids is not None and type(begin) is Begin, "a leader's view"
-        engine = self.binder.engine(database.record)
-        recording = transaction.recording = Recording(
-            engine, view.root, view.ids, query_limits, self.runtime, begin.serializable
-        )
+        recording = transaction.recording = Recording(own, view.root, view.ids, begin.serializable)
         transaction.work = recording.work
         return view
-
-    def reader(
-        self, database: Database, root: Root, query_limits: QueryLimits, *, explicit: bool = False
-    ) -> Transaction:
-        """Make a read-only transaction of the engine on ``root``."""
-        runtime = self.runtime
-        return Transaction(
-            self.binder.engine(database.record),
-            root,
-            None,
-            now=runtime.now(),
-            random=runtime.rng,
-            read_only=True,
-            limits=query_limits,
-            clock=runtime.now if explicit else None,
-        )
 
     def _by_row(self, context: RequestContext) -> Result:
         transaction, prepared = context.transaction, context.prepared
         assert transaction is not None and transaction.view is not None and prepared is not None
-        one_row = replace(self.limits_of(transaction), chunk_rows=1)
-        work = self.reader(context.database, transaction.view.root, one_row)
+        work = self.context_of(transaction).limited(chunk_rows=1).begin(transaction.view.root)
         return work.run(prepared, context.parameters, _part(context.request))
 
-    def limits_of(
-        self,
-        transaction: OpenTransaction,
-        cancelled: Callable[[], bool] | None = None,
-        before_rows: Callable[[int], None] | None = None,
-    ) -> QueryLimits:
-        """The limits of time and memory for the statements of a transaction."""
-        bound, record = transaction.bound, transaction.database.record
-        holds = bound and self.binder.holds(bound, record)
-        return replace(
-            bound.limits if bound and holds else self.binder.limits(transaction.request, record),
+    def context_of(self, transaction: OpenTransaction) -> StatementContext:
+        """The context of a transaction's statements. It is made again only if it is outdated."""
+        found, record = transaction.context, transaction.database.record
+        if found is not None and found.version == self.guard.version and found.database is record:
+            return found
+        found = self.binder.context(transaction.request, record)
+        own = replace(
+            found.limits,
             deadline_s=transaction.deadline,
-            cancelled=cancelled or transaction.should_stop,
+            cancelled=transaction.should_stop,
             authorize=partial(self._authorize, transaction),
             memory=self.memory,
             owner=transaction,
-            before_rows=before_rows,
             caller=self._caller,
             workers=self.runtime.workers,
         )
-
-    def restrictions(self, transaction: OpenTransaction) -> Restrictions | None:
-        """What a transaction's user may see and change in its graph; None for everything."""
-        return self.guard.restrictions(transaction.request, transaction.database.record)
+        found = replace(found, limits=own)
+        if transaction.aborted is None:  # nobody would break the cycle in a closed one
+            transaction.context = found
+        return found
 
     def _caller(self, transaction: OpenTransaction) -> Caller:
         return caller_of(transaction, self.guard, self.window(transaction.database))

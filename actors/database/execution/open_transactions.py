@@ -179,7 +179,8 @@ class OpenTransactions:
                 for identity in transaction.cursors:
                     self._cursors.pop((transaction.gateway, identity), None)
         # Their limits refer to the transaction, and a cycle would keep the root for longer.
-        transaction.work = transaction.recording = transaction.parameters_loan = None
+        transaction.work = transaction.recording = transaction.context = None
+        transaction.parameters_loan = None
         transaction.database.locks.release(transaction)
 
     def close_clients(self, gateway: int, connection: int | None = None) -> None:

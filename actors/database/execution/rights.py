@@ -100,7 +100,7 @@ class Guard:
 
     def __init__(self) -> None:
         self.users = Users()
-        self.version = 0  # rises with each change of the users or the directory
+        self.version = 0  # rises with each change of the users, the directory or the functions
         self._index = 0
         self._admitted = _Admitted(self.users, None, {})
 

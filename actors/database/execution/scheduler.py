@@ -146,15 +146,12 @@ class Trial:
     step on many rows cannot be stopped half-way, so it is not begun.
     """
 
-    __slots__ = ("_cpu", "_overran", "_runtime", "_seconds", "_since", "_thread", "_transactions")
+    __slots__ = ("_cpu", "_overran", "_runtime", "_since", "_thread", "_transaction")
 
-    def __init__(
-        self, runtime: Runtime, transactions: list[OpenTransaction], seconds: float = 0.0
-    ) -> None:
+    def __init__(self, runtime: Runtime, transaction: OpenTransaction) -> None:
         self._runtime = runtime
         self._thread = threading.get_ident()
-        self._transactions = transactions
-        self._seconds = seconds or limits.TRIAL_SECONDS
+        self._transaction = transaction
         self._since = self._cpu = 0.0
         self._overran = False
 
@@ -167,10 +164,9 @@ class Trial:
             raise Overran
 
     def stops(self) -> bool:
-        """Whether the run must stop, because it takes long or a transaction is aborted."""
-        for transaction in self._transactions:
-            if transaction.aborted is not None:
-                return True
+        """Whether the run must stop, because it takes long or its transaction is aborted."""
+        if self._transaction.aborted is not None:
+            return True
         self._overran = self._overran or self._is_over()
         return self._overran
 
@@ -193,4 +189,4 @@ class Trial:
             return False
         cpu = self._runtime.thread_time()
         self._cpu = self._cpu or cpu
-        return cpu - self._cpu > self._seconds
+        return cpu - self._cpu > limits.TRIAL_SECONDS

@@ -93,14 +93,13 @@ def _adopt(
     assert view.ids is not None, "a leader's view"
     if record.number != moved.database or (kept is None and moved.obstacle):
         raise ConflictError(_STATE_GONE)
-    engine = binder.engine(record)
-    prepared = [engine.prepare(statement.request.query) for statement in moved.statements]
+    own = executor.context_of(transaction)
+    prepared = [own.engine.prepare(statement.request.query) for statement in moved.statements]
     for one in prepared:
-        bound = binder.bind(context.request, record, one)
+        bound = binder.bind(own, one)
         transaction.rights |= bound.rights
         transaction.bound = transaction.bound or bound
-    query_limits, runtime = executor.limits_of(transaction), executor.runtime
-    recording = Recording(engine, view.root, view.ids, query_limits, runtime, False, moved.began_ns)
+    recording = Recording(own, view.root, view.ids, False, moved.began_ns)
     transaction.view, transaction.recording = view, recording
     recording.adopt(zip(prepared, moved.statements, strict=True), moved.obstacle)
     if kept is None:

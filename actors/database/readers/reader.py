@@ -331,7 +331,8 @@ class Reader(Keeper):
             return False
         if not view.root.schema.shared:
             return True
-        root = restricted(view.root, self.executor.restrictions(transaction), writes=False)
+        restrictions = self.executor.context_of(transaction).limits.restrictions
+        root = restricted(view.root, restrictions, writes=False)
         return not may_search_heap_index(prepared, root)
 
     def _go_on(self, context: RequestContext, has_state: bool) -> None:

@@ -47,11 +47,11 @@ class BatchedRun:
         self._context = context
         self._transaction = context.transaction
         self._root, self._index = view.root, view.index
-        self._limits = executor.limits_of(context.transaction)
+        self._own = executor.context_of(context.transaction)
         self._statement = BatchedStatement(
             context.prepared,
             context.parameters,
-            limits=self._limits,
+            limits=self._own.limits,
             **executor.runtime.surroundings(),
         )
         self._go_on(lambda: None)
@@ -83,7 +83,7 @@ class BatchedRun:
                 self._machine.writer.submit([batch], admitted=True)
                 return
             if step is not None:  # what follows the last batch is computed as its rows are pulled
-                reader = executor.reader(context.database, self._root, self._limits)
+                reader = self._own.begin(self._root)
                 statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
             result = statement.result()
             result.notifications = statement.notifications(self._root)

@@ -15,8 +15,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
-from msgspec.structs import replace
-
 from rayft.actors.base import limits
 from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import OwnLog, use_own_log
@@ -85,12 +83,12 @@ class DirectReads:
     ) -> DirectResult | None:
         executor = self._executor
         settings, clock = executor.settings, executor.runtime.clock
-        bound = executor.binder.bind(_CLUSTER, database.record, prepared)
+        context = executor.binder.context(_CLUSTER, database.record)
+        bound = executor.binder.bind(context, prepared)
         if (totals := executor.query_log.totals_of(bound)) is None:
             return None
         began = database.used_at = clock()
-        query_limits = replace(bound.limits, deadline_s=began + settings.seconds(ms))
-        work = executor.reader(database, view.root, query_limits)
+        work = context.limited(deadline_s=began + settings.seconds(ms)).begin(view.root)
         result = work.run_small(prepared, decode_parameters(values, DIALECT))
         if result is None or result.notifications or result.held is None:
             return None

@@ -43,7 +43,6 @@ __all__ = [
     "read_by",
     "read_by_function",
     "reads_structure",
-    "reads_user",
     "steps",
     "tells_duplicates_apart",
 ]
@@ -188,11 +187,6 @@ def _without_input(node: p.Plan) -> tuple[Any, ...]:
 def has_state(tree: Any) -> bool:
     """Whether the number and the order of a tree's evaluations show in their results."""
     return any(call.name in _WITH_STATE for call in _calls(tree))
-
-
-def reads_user(tree: Any) -> bool:
-    """Whether a function in a tree tells whom the statement runs for."""
-    return any(call.name in ("roles", "username") for call in _calls(tree))
 
 
 def is_row_wise(node: p.Plan) -> bool:

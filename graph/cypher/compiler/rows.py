@@ -58,8 +58,8 @@ def _drop(source: Operator, columns: Columns, needed: Collection[str]) -> bool:
 
 
 def _hidden(name: str) -> bool:
-    """Whether a column says which outer row or request a row belongs to."""
-    return name.startswith((p.REQUEST, "@row"))
+    """Whether a column says which outer row a row belongs to."""
+    return name.startswith("@row")
 
 
 def _prune(compiler: Compiler, plan: p.Prune, outer: Columns) -> tuple[Operator, Columns]:

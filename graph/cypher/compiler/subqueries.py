@@ -15,7 +15,7 @@ __all__ = ["METHODS"]
 
 def _apply(compiler: Compiler, plan: p.Apply, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    hidden = {n: k for n, k in columns.items() if n == p.REQUEST or n.startswith("@row")}
+    hidden = {n: k for n, k in columns.items() if n.startswith("@row")}
     imported = {name: columns[name] for name in plan.imports}
     inner, given = compiler.inner(plan.inner, {**hidden, **imported}, plan.row)
     shape = subquery.ApplyShape(

@@ -14,12 +14,10 @@ import numpy as np
 from neo4j.spatial import Point
 
 from rayft.graph.cypher.runtime.evaluation import (
-    REQUEST_COLUMN,
     Compiled,
     Context,
     bool_vector,
     dead_entity,
-    missing_parameter,
     one_row,
     with_nulls,
 )
@@ -74,23 +72,18 @@ class LiteralNode(Compiled):
 
 
 class ParameterNode(Compiled):
-    """``$name``: one value for the run, or a column by request."""
+    """``$name``: one value for the run."""
 
     __slots__ = ("name",)
 
     def __init__(self, name: str) -> None:
         super().__init__()
-        self.parametric = True
         self.name = name
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        if context.parameter_columns is None:
-            return repeat(self.operand(chunk, context), chunk.length)
-        return self._batched(chunk, context)
+        return repeat(self.operand(chunk, context), chunk.length)
 
     def operand(self, chunk: Chunk, context: Context) -> Vector:
-        if context.parameter_columns is not None:
-            return self._batched(chunk, context)
         cached: Vector | None = context.cache.get(self)
         if cached is None:
             cached = context.cache[self] = self._one(context.parameter(self.name))
@@ -104,15 +97,7 @@ class ParameterNode(Compiled):
                 f"Parameter ${self.name} does not fit a 64-bit integer."
             ) from None
 
-    def _batched(self, chunk: Chunk, context: Context) -> Vector:
-        assert context.parameter_columns is not None
-        column = context.parameter_columns.get(self.name)
-        if column is None:
-            raise missing_parameter(self.name)
-        return column.take(chunk.columns[REQUEST_COLUMN].data)
-
     def value(self, context: Context) -> Any:
-        assert context.parameter_columns is None
         return context.parameter(self.name)
 
 
@@ -126,13 +111,9 @@ class ConstantFold(Compiled):
         self.inner = inner
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        if not self.fixed(context):
-            return self.inner.evaluate(chunk, context)
         return repeat(self.operand(chunk, context), chunk.length)
 
     def operand(self, chunk: Chunk, context: Context) -> Vector:
-        if not self.fixed(context):
-            return self.inner.evaluate(chunk, context)
         if chunk.length == 0:
             return Vector.nulls(Kind.OBJECT, 0)
         cached: Vector | None = context.cache.get(self)

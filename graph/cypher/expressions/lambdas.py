@@ -16,7 +16,6 @@ import numpy as np
 
 from rayft.graph.cypher.expressions.logic import as_bools, true_rows
 from rayft.graph.cypher.runtime.evaluation import (
-    REQUEST_COLUMN,
     ROW_COLUMN,
     Compiled,
     Context,
@@ -40,9 +39,7 @@ def _lists(vector: Vector) -> list[Sequence[Any] | None]:
 
 def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, Vector]:
     return {
-        name: vector
-        for name, vector in chunk.columns.items()
-        if (name in names and name != bound) or name == REQUEST_COLUMN
+        name: vector for name, vector in chunk.columns.items() if name in names and name != bound
     }
 
 

@@ -68,9 +68,9 @@ class Execution:
     writer: StatementWriter | None = None
     # What each operator does is measured; only for PROFILE.
     profile: Profile | None = None
-    # The column that numbers the argument's rows, where these are to be kept apart: requests of a
-    # batch, or the outer rows of an inner plan. Aggregation, DISTINCT, ORDER BY, SKIP and LIMIT
-    # then work within each; None: there is one row outside.
+    # The column that numbers the argument's rows, where these are to be kept apart: the outer
+    # rows of an inner plan. Aggregation, DISTINCT, ORDER BY, SKIP and LIMIT then work within
+    # each; None: there is one row outside.
     partition: str | None = None
     # Hidden columns that every row carries on: the partitions of this and of outer plans.
     carried: tuple[str, ...] = ()

@@ -88,7 +88,7 @@ class ExtendOperator(Operator):
 
 
 class ProjectOperator(Operator):
-    """Keeps only the projected columns, and the request that each row belongs to."""
+    """Keeps only the projected columns, and the outer row that each row belongs to."""
 
     __slots__ = ("input", "items")
 

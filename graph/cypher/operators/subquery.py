@@ -96,7 +96,7 @@ class ApplyOperator(Operator):
     def run(self, execution: Execution) -> Iterator[Chunk]:
         if self.shape.writes:
             yield from self._writing(execution)
-        elif self.shape.constant and execution.context.parameter_columns is None:
+        elif self.shape.constant:
             yield from self._crossing(execution)
         else:
             for chunk in self.input.stream(execution):

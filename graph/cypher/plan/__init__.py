@@ -5,10 +5,10 @@ operators, and ``explain.py`` shows it to the client. A node names its input pla
 that it binds (as columns) and, as syntax trees, the expressions it evaluates.
 
 Every plan ends, at the bottom left, in an ``Argument``: the chunk from outside. For a whole
-statement that is one row without columns (or, in a batch, one row for each request); for the
+statement that is one row without columns; for the
 inner plan of an ``Optional``, ``SemiApply`` or ``RollUp`` it is a chunk of the outer rows with
 their positions in the hidden column ``row``. So correlated subqueries run once for a chunk and
-not once for a row, and one plan serves many requests.
+not once for a row.
 
 Columns whose names begin with ``@`` (``HIDDEN``) are hidden. A query that has such names of its
 own, in backticks, is refused when it is prepared.
@@ -16,7 +16,6 @@ own, in backticks, is refused when it is prepared.
 
 from rayft.graph.cypher.plan.base import (
     HIDDEN,
-    REQUEST,
     Argument,
     Plan,
     children,
@@ -107,7 +106,6 @@ __all__ = [
     "FROM",
     "HIDDEN",
     "OUTPUTS_MAX",
-    "REQUEST",
     "STEP",
     "STEP_COLUMNS",
     "WALKED",

@@ -10,9 +10,6 @@ from rayft.graph.cypher.syntax.dataclass_fields import field_names
 HIDDEN = "@"
 
 
-REQUEST = "@request"  # which request of a batch a row belongs to
-
-
 @dataclass(frozen=True, slots=True)
 class Plan:
     """Base of all plan nodes. ``rows`` is the planner's estimate of the rows that come out."""

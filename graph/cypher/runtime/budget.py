@@ -88,7 +88,7 @@ class Caller(NamedTuple):
     invoker: Caller | None = None
 
 
-class QueryLimits(Struct, eq=False):
+class QueryLimits(Struct, eq=False, frozen=True):
     """What one statement may use, and what it may call."""
 
     # Gives seconds that only grow (time.monotonic); None: no deadline.

@@ -7,9 +7,7 @@ row (literals, parameters, and what is computed of them): kernels broadcast it, 
 ``n.age > $x`` never materialises ``$x`` 8,192 times.
 
 ``Context`` holds what belongs to one run: the root, the parameters, the statement's clock and
-random source, the limits. When one run of a plan serves many requests (``parameter_columns``), a
-parameter is a column too: request ``i``'s value stands at position ``i`` and the chunk's hidden
-column ``@request`` says which request a row belongs to.
+random source, the limits.
 """
 
 from __future__ import annotations
@@ -42,7 +40,6 @@ if TYPE_CHECKING:
 __all__ = [
     "CASE_COLUMN",
     "LARGE_VALUE",
-    "REQUEST_COLUMN",
     "ROW_COLUMN",
     "BinaryNode",
     "Budget",
@@ -63,12 +60,11 @@ __all__ = [
     "without_operands",
 ]
 
-REQUEST_COLUMN = "@request"
 # The value of the subject of a CASE, for its conditions.
 CASE_COLUMN = "@case"
 # In the body of a comprehension or quantifier: the row that an element belongs to.
 ROW_COLUMN = "@row"
-_KEPT_COLUMNS = frozenset({REQUEST_COLUMN, CASE_COLUMN, ROW_COLUMN})
+_KEPT_COLUMNS = frozenset({CASE_COLUMN, ROW_COLUMN})
 # Characters or elements from which on a value counts, beside the chunk that it stands in.
 LARGE_VALUE = 1_000
 # Rows between two looks at the deadline: in the beginning, and at most. One row needs none.
@@ -161,7 +157,6 @@ class Context:
     # Time of the statement, given from outside: the engine reads no clock of its own.
     now: Moment
     random: Random
-    parameter_columns: Mapping[str, Vector] | None = None
     # Called between pieces of work of a few milliseconds; raises when time is up.
     deadline_check: Callable[[], None] = _no_deadline
     budget: Budget = field(default_factory=_NoBudget)
@@ -247,21 +242,18 @@ class Scope:
 class Compiled:
     """A compiled expression. Immutable; one object serves all threads.
 
-    ``constant``: all rows have one value, as literals, parameters (unless batched) and what is
-    computed of them alone. ``parametric``: it depends on parameters, so a constant varies by
-    request when batched. ``volatile``: two evaluations may differ (``rand()``).
+    ``constant``: all rows have one value, as literals, parameters and what is computed of them
+    alone. ``volatile``: two evaluations may differ (``rand()``).
     """
 
-    __slots__ = ("constant", "parametric", "volatile")
+    __slots__ = ("constant", "volatile")
 
     constant: bool
-    parametric: bool
     volatile: bool
 
     def __init__(self, *children: Compiled, volatile: bool = False) -> None:
         self.volatile = volatile or any(child.volatile for child in children)
         self.constant = not self.volatile and all(child.constant for child in children)
-        self.parametric = any(child.parametric for child in children)
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         """The value for each row of the chunk.
@@ -277,7 +269,7 @@ class Compiled:
 
     def fixed(self, context: Context) -> bool:
         """Whether ``value`` may be asked in this run."""
-        return self.constant and not (self.parametric and context.parameter_columns is not None)
+        return self.constant
 
     def value(self, context: Context) -> Any:
         """The one value of a constant; only if ``fixed``."""

@@ -27,7 +27,6 @@ from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import graph_magnitude, statistics_of
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.rules.products import multiplies
-from rayft.graph.cypher.rules.shareable_plans import batchable
 from rayft.graph.cypher.rules.steps import one_step
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures
@@ -55,8 +54,6 @@ class Executable:
     plan: Plan
     operator: Operator
     fields: tuple[str, ...]
-    # Whether one run may serve many requests (``rules/shareable_plans.py``).
-    batchable: bool
     # Whether it writes in at most one step and cannot fail after it (``rules/steps.py``).
     one_step: bool
     # Whether it combines all rows of parts that have nothing in common (``remarks.py``).
@@ -173,14 +170,13 @@ class Shape:
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
         operator = compile_plan(plan, self.procedures, self.functions)
         if self.analysed.uses_gds:  # it needs its own caller, and may write in an aggregation
-            return Executable(plan, operator, planned.fields, False, False, multiplies(plan))
+            return Executable(plan, operator, planned.fields, False, multiplies(plan))
         # A view counts by a scan, which a generated function could not interrupt.
         scans = root.restrictions is not None and CountStore in map(type, walk(plan))
         return Executable(
             plan,
             operator,
             planned.fields,
-            batchable(plan, returns=bool(planned.fields)),
             one_step(plan),
             multiplies(plan),
             None if scans else Generated(plan, planned.fields, self.procedures, self.functions),
@@ -229,11 +225,6 @@ class Prepared:
     def plan_key(self) -> Hashable:
         """A key that is equal for statements that share a plan."""
         return self.shape
-
-    @property
-    def batchable(self) -> bool:
-        """Whether requests with equal ``plan_key`` may be worth running together."""
-        return self.may_batch
 
     @property
     def query_type(self) -> str:

@@ -79,6 +79,7 @@ class OneMachine:
 
     def configure(self, **settings: Any) -> None:
         self.executor.settings = self.executor.binder.settings = QuerySettings(**settings)
+        self.executor.guard.version += 1
 
     @property
     def engine(self) -> Engine:

@@ -31,6 +31,7 @@ from rayft.actors.database.execution.isolation.anchors import Changes, Reach
 from rayft.actors.database.execution.isolation.key_set import KeySet
 from rayft.actors.database.execution.isolation.sent_rows import KEPT_BYTES_MAX, SentRows
 from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import Statement
@@ -38,8 +39,7 @@ from rayft.bolt.errors import BoltError
 from rayft.bolt.records import decode_parameters
 from rayft.graph.branches.merge import merge
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
-from rayft.graph.cypher.runtime.budget import QueryLimits
-from rayft.graph.engine import Engine, Prepared, Result, Transaction
+from rayft.graph.engine import Prepared, Result, Transaction
 from rayft.graph.errors import ConflictError, GraphError, LimitError
 from rayft.graph.restricted.view import stored_root
 from rayft.graph.storage.base.distinct import distinct
@@ -257,36 +257,23 @@ class Recording:
 
     def __init__(
         self,
-        engine: Engine,
+        context: StatementContext,
         root: Root,
         allocator: IdAllocator,
-        query_limits: QueryLimits,
-        runtime: Runtime,
         serializable: bool,
         began: Moment | None = None,
     ) -> None:
         self.serializable = serializable
-        self._engine = engine
-        self._inputs = _Inputs(allocator, runtime)
-        self._limits = query_limits
-        self._runtime = runtime
+        self._context = context
+        self._inputs = _Inputs(allocator, context.runtime)
         self._statements: list[_Statement] = []
         self._cursors: list[int] = []  # the places of those whose rows a cursor has sent
-        self.work = self._begin(root, began or runtime.now())
+        self.work = self._begin(root, began)
         self.written = Written(root, self.work)
 
-    def _begin(self, root: Root, began: Moment) -> Transaction:
-        return Transaction(
-            self._engine,
-            root,
-            self._inputs,  # type: ignore[arg-type]
-            now=began,
-            random=self._runtime.rng,
-            limits=self._limits,
-            explicit=True,
-            shared=True,
-            clock=self._inputs.now,
-        )
+    def _begin(self, root: Root, began: Moment | None) -> Transaction:
+        ids: Any = self._inputs
+        return self._context.begin(root, ids, explicit=True, began=began, clock=self._inputs.now)
 
     # ----------------------------------------------------------------- recording
 
@@ -430,7 +417,7 @@ class Recording:
         work, statements = self._begin(root, self.work.began), self._statements
         written, runs, changes, merged = Written(root, work), [], None, None
         is_long = len(statements) > SHORT_STATEMENTS_MAX
-        if is_long and self._limits.restrictions is None and not runs_all:
+        if is_long and self._context.limits.restrictions is None and not runs_all:
             changes = Changes.between(self.written.root, root, len(statements))
         affected = len(statements) if changes is None else self._last_affected(changes)
         for place, statement in enumerate(statements):

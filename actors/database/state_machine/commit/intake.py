@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
-from itertools import groupby, takewhile
-from operator import attrgetter
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.context import OpenTransaction, RequestContext
@@ -39,7 +37,6 @@ from rayft.graph.errors import (
     GraphError,
     RequiredPropertyError,
 )
-from rayft.graph.shared_runs import SHARED_REQUESTS_MIN
 from rayft.graph.storage.cdc.change_log import OFF
 
 __all__ = ["Intake"]
@@ -50,8 +47,7 @@ SCHEMA_ATTEMPTS_MAX = 3
 # A transaction whose COMMIT conflicts moves to a newer state so often, and takes its locks again.
 COMMIT_REFRESHES_MAX = 3
 # So many statements run on one overlay. If one of them is refused, all run again.
-CHAINED_MAX = 32
-_user_of = attrgetter("request.login", "request.token_user", "request.impersonated")
+CHAINED_MAX = 64
 
 
 class Intake:
@@ -130,50 +126,24 @@ class Intake:
     # ----------------------------------------------------------------- autocommit statements
 
     def _run_statements(self) -> None:
-        """Run the statements that have gathered. Only those of one user may run together."""
+        """Run the statements that have gathered in chains, and else one by one."""
         contexts, self._statements = self._statements, []
-        for _, own in groupby(contexts, _user_of):
-            self._run_of_one_user(list(own))
-
-    def _run_of_one_user(self, contexts: list[RequestContext]) -> None:
-        others = list[RequestContext]()
-        is_few = len(contexts) < SHARED_REQUESTS_MIN
-        for _, alike in groupby(contexts, type if is_few else self._share_key):
-            if len(group := list(alike)) >= SHARED_REQUESTS_MIN:
-                self._chain(others)
-                others, group = [], group[self._share_run(group, chains=False) :]
-            others += group
-        self._chain(others)
-
-    def _share_key(self, context: RequestContext) -> object:
-        prepared = context.prepared
-        assert prepared is not None, "the dispatcher has prepared it"
-        return prepared.plan_key if prepared.batchable and self._may_share(context) else context
-
-    def _may_share(self, context: RequestContext) -> bool:
-        return context.transaction is not None and not self.executor.restrictions(
-            context.transaction
-        )
-
-    def _chain(self, contexts: list[RequestContext]) -> None:
-        """Run statements in chains, and one by one where no chain comes about."""
         while some := contexts[:CHAINED_MAX]:
-            free = [*takewhile(self._may_share, some)] if len(some) > 1 else []
-            count = self._share_run(free, chains=True) if len(free) > 1 else 0
+            count = self._chain(some) if len(some) > 1 else 0
             if count < 2:
                 for context in some[count:]:
                     self._run_statement(context, None)
                 count = len(some)
             contexts = contexts[count:]
 
-    def _share_run(self, contexts: list[RequestContext], *, chains: bool) -> int:
+    def _chain(self, contexts: list[RequestContext]) -> int:
         """Enter the first statements as one write, and return how many they are."""
         base, clock = self.pipeline.base, self.executor.runtime.clock
         if base.changes.mode != OFF or base.triggers.active:
             return 0
         started = clock()
         try:
-            write = self.long_writes.runner.share(contexts, self.pipeline.newest(), chains)
+            write = self.long_writes.runner.chain(contexts, self.pipeline.newest())
             if write is None:
                 return 0
             self._enter_statements(contexts[: len(write.results)], write, clock() - started)
@@ -203,7 +173,7 @@ class Intake:
         start, transaction = self.pipeline.newest(), context.transaction
         assert transaction is not None, "all writes of clients belong to one"
         transaction.on(Event.RUN)
-        with Trial(self.executor.runtime, [transaction]) as trial:
+        with Trial(self.executor.runtime, transaction) as trial:
             supervision = Supervision(trial.stops, trial.before_rows)
             return self.long_writes.runner.run(context, start, supervision)
 
@@ -293,7 +263,7 @@ class Intake:
         if parts and self.pipeline.base.triggers.active:
             self.pipeline.check_conflicts(write)
             start = self.pipeline.newest()
-            with Trial(self.executor.runtime, [transaction]) as trial:
+            with Trial(self.executor.runtime, transaction) as trial:
                 supervision = Supervision(trial.stops, trial.before_rows)
                 self.long_writes.runner.fire(write, start, supervision)
         return write
@@ -311,7 +281,7 @@ class Intake:
         if isinstance(error, ConstraintError):
             # Its statements kept the constraint on its view, so another transaction was first.
             # Run again, MERGE finds what is there, and CREATE is told that it exists.
-            restrictions = self.executor.restrictions(transaction)
+            restrictions = self.executor.context_of(transaction).limits.restrictions
             hides = restrictions is not None and restrictions.hides
             taken = "An entity with the same unique value exists" if hides else error
             error = ConflictError(

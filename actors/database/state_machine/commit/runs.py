@@ -11,21 +11,14 @@ thread. They differ only in their ``Supervision``.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
-from typing import Any
 
-from msgspec.structs import replace
-
-from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.isolation.key_set import KeySet
-from rayft.actors.database.execution.scheduler import Trial
 from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.state_machine.commit.triggers import Firer, Supervision, defers_checks
 from rayft.actors.database.state_machine.commit.write import Part, Write
-from rayft.graph.rights import Right
-from rayft.graph.shared_runs import Outcome, run_alone, run_chained, run_shared
+from rayft.graph.engine import Result, Transaction
 from rayft.graph.storage.store import Root
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.writes.conflict_keys import conflict_keys
@@ -46,48 +39,44 @@ class Runner:
         assert transaction is not None and context.prepared is not None, "it is prepared"
         if context.trigger:
             write_set = self.firer.run_backlog(context, root := start.fork(), supervision)
-            return _write_of(context, start, Outcome([], write_set, root))
+            return _write_of(context, start, write_set, root, [])
         fires = bool(start.triggers.active)
-        outcome = run_alone(
-            executor.binder.engine(database.record),
-            start,
-            database.ids,
-            (context.prepared, context.parameters),
-            limits=executor.limits_of(transaction, supervision.cancelled, supervision.before_rows),
-            partial=fires and defers_checks(start),
-            **executor.runtime.surroundings(),
+        own = executor.context_of(transaction).limited(
+            cancelled=supervision.cancelled, before_rows=supervision.before_rows
         )
-        write = _write_of(context, start, outcome)
+        work = own.begin(start, database.ids, explicit=fires and defers_checks(start))
+        result = work.run(context.prepared, context.parameters)
+        write = _write_of(context, start, work.write_set, work.fork, [result])
         if fires:
             self.fire(write, start, supervision)
         return write
 
-    def share(self, contexts: Sequence[RequestContext], start: Root, chains: bool) -> Write | None:
-        """Chain statements, or else run them as one, if they allow it. No trigger may be active."""
-        executor, database = self._executor, contexts[0].database
-        transactions: list[Any] = [context.transaction for context in contexts]
-        statements: list[Any] = [(context.prepared, context.parameters) for context in contexts]
-        for transaction in transactions:
+    def chain(self, contexts: Sequence[RequestContext], start: Root) -> Write | None:
+        """Run statements in turn on one overlay, up to the first that generated code declines.
+
+        They share only their write set: each has its own context. No trigger may be active.
+        """
+        work: Transaction | None = None
+        results = []
+        for context in contexts:
+            transaction, prepared = context.transaction, context.prepared
+            assert transaction is not None and prepared is not None, "it is prepared"
+            own = self._executor.context_of(transaction)
+            if own.limits.restrictions is not None:  # its user has another view of the graph
+                break
+            if work is None:
+                # A later statement must not complete what a constraint requires of an earlier one.
+                checks_each = start.schema.has_required
+                root = start.fork() if checks_each else start
+                work = own.begin(root, context.database.ids, shared=not checks_each)
             transaction.on(Event.RUN)
-
-        def authorize(right: Right, name: str) -> None:
-            for own in map(executor.limits_of, transactions):
-                assert own.authorize is not None, "the executor has set it"
-                own.authorize(right, name)
-
-        engine = executor.binder.engine(database.record)
-        run = partial(run_chained, engine) if chains else run_shared
-        first = min(transactions, key=lambda transaction: transaction.deadline)
-        with Trial(executor.runtime, transactions, limits.SHARED_TRIAL_SECONDS) as trial:
-            shared = executor.limits_of(first, trial.stops, trial.before_rows)
-            outcome = run(
-                start,
-                database.ids,
-                statements,
-                limits=replace(shared, authorize=authorize),
-                **executor.runtime.surroundings(),
-            )
-        return None if outcome is None else _write_of(contexts[0], start, outcome)
+            work.limits = own.limits
+            if (result := work.run_small(prepared, context.parameters)) is None:
+                break
+            results.append(result)
+        if work is None or not results:
+            return None
+        return _write_of(contexts[0], start, work.write_set, work.root, results)
 
     def fire(self, write: Write, start: Root, supervision: Supervision) -> None:
         """Add to the write of a transaction what the triggers of ``start`` do."""
@@ -113,8 +102,13 @@ def applied(write: Write, start: Root) -> Root:
     return write.applied
 
 
-def _write_of(context: RequestContext, start: Root, outcome: Outcome) -> Write:
-    write_set, root = outcome.write_set, outcome.root
+def _write_of(
+    context: RequestContext,
+    start: Root,
+    write_set: WriteSet,
+    root: Root | None,
+    results: list[Result],
+) -> Write:
     # An overlay's write set has yet to be validated, which yields its unique keys.
     part = Part(write_set, conflict_keys(write_set)) if root is None else Part.of(write_set, start)
-    return Write(context, () if write_set.empty else (part,), root, outcome.results)
+    return Write(context, () if write_set.empty else (part,), root, results)

@@ -17,7 +17,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -31,11 +30,11 @@ from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.projections import caller_of
 from rayft.actors.database.execution.state_parts import pending_bytes
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.requests import Begin, Request
 from rayft.actors.database.state_machine.commit.trigger_users import TriggerUsers
 from rayft.bolt import status as codes
-from rayft.graph.cypher.runtime.budget import TIMED_OUT, Budget, Caller, QueryLimits
-from rayft.graph.engine import Transaction
+from rayft.graph.cypher.runtime.budget import TIMED_OUT, Budget, Caller
 from rayft.graph.errors import CorruptionError, GraphError, LimitError, RequiredPropertyError
 from rayft.graph.library.triggers.events import (
     METADATA,
@@ -92,7 +91,7 @@ class _Fired(NamedTuple):
     """A trigger with what one run of it gets."""
 
     trigger: Trigger
-    query_limits: QueryLimits
+    context: StatementContext
     events: Events
     metadata: bytes  # of the transaction, if the trigger uses it
     # Why its owner cannot run it now. The events then have what may be hidden from that user.
@@ -196,20 +195,20 @@ class Firer:
         )
         body = body_of(definition)
         metadata = request.metadata if body.uses_metadata and isinstance(request, Begin) else b""
-        query_limits = self._limits(context, trigger, user, supervision, metadata)
-        hidden = query_limits.restrictions
+        own = self._context_of(context, trigger, user, supervision, metadata)
+        hidden = own.limits.restrictions
         events = events_of(
             write_set.steps,
             restricted(before, hidden, writes=False),
             restricted(root, hidden, writes=False),
             body.watches,
-            Budget(query_limits),
+            Budget(own.limits),
             creations_update=bool(definition.apoc_phase),
         )
         fires = not events.keys().isdisjoint(body.fired_by)
         if fires and absence is not None and not may_wait:
             raise absence
-        return _Fired(trigger, query_limits, events if fires else {}, metadata, absence)
+        return _Fired(trigger, own, events if fires else {}, metadata, absence)
 
     def _owner(
         self, context: RequestContext, trigger: Trigger, may_wait: bool
@@ -291,11 +290,11 @@ class Firer:
                 supervision.before_rows(len(firing.events) // 8)
             events = decode_events(firing.events)
             (metadata,) = events.pop(METADATA, [b""])
-            query_limits = self._limits(context, trigger, user, supervision, metadata)
-            hidden = query_limits.restrictions
+            own = self._context_of(context, trigger, user, supervision, metadata)
+            hidden = own.limits.restrictions
             if firing.invoker and not definition.as_invoker and hidden and hidden.hides:
                 raise GraphError(_NOT_FOR_OWNER, code=codes.FORBIDDEN)
-            write_set = self._run(context, _Fired(trigger, query_limits, events, metadata), root)
+            write_set = self._run(context, _Fired(trigger, own, events, metadata), root)
         root.apply(dequeue)
         write_set.extend(dequeue)
         return write_set
@@ -305,21 +304,10 @@ class Firer:
     def _run(
         self, context: RequestContext, fired: _Fired, root: Root, *, is_partial: bool = False
     ) -> WriteSet:
-        database, body = context.database, body_of(fired.trigger.definition)
-        query_limits = fired.query_limits
-        prepared = self._executor.binder.engine(database.record).prepare(body.text)
-        assert query_limits.authorize is not None, "``_limits`` has set it"
-        for need, name in rights_for(prepared):
-            query_limits.authorize(need, name)  # type: ignore[arg-type]  # the guard takes both
-        surroundings = self._executor.runtime.surroundings()
-        work = Transaction(
-            self._executor.binder.engine(database.record),
-            root,
-            database.ids,
-            limits=query_limits,
-            explicit=is_partial,
-            **surroundings,
-        )
+        own, body = fired.context, body_of(fired.trigger.definition)
+        prepared = own.engine.prepare(body.text)
+        self._executor.guard.check_rights(own.user, own.database, rights_for(prepared))
+        work = own.begin(root, context.database.ids, explicit=is_partial, shared=False)
         parameters = body.parameters(fired.events, work.root, client_metadata(fired.metadata))
         for _ in work.run(prepared, parameters).chunks():
             pass  # a statement that only reads fails while its rows are made
@@ -332,15 +320,15 @@ class Firer:
             )
         return work.write_set
 
-    def _limits(
+    def _context_of(
         self,
         context: RequestContext,
         trigger: Trigger,
         user: Request,
         supervision: Supervision,
         metadata: bytes,
-    ) -> QueryLimits:
-        """The limits of a transaction, with the rights of ``user`` and the time for one trigger."""
+    ) -> StatementContext:
+        """The context of ``user``, with a transaction's memory and the time for one trigger."""
         executor, transaction = self._executor, _transaction(context)
         guard, record = executor.guard, context.database.record
         seconds = min(supervision.seconds, executor.settings.seconds_max / 2)
@@ -351,12 +339,13 @@ class Firer:
             is_invoker = trigger.definition.as_invoker
             return own if is_invoker else own._replace(invoker=caller_of(transaction, guard, None))
 
-        return replace(
-            executor.limits_of(transaction, supervision.cancelled, supervision.before_rows),
+        return executor.binder.context(user, record).limited(
             deadline_s=executor.runtime.clock() + seconds,
-            authorize=partial(guard.authorize, user, record),
+            cancelled=supervision.cancelled,
+            before_rows=supervision.before_rows,
+            memory=executor.memory,
+            owner=transaction,
             caller=caller,
-            restrictions=guard.restrictions(user, record),
         )
 
     # ----------------------------------------------------------------- failures
@@ -395,7 +384,7 @@ class Firer:
         elif context.trigger:
             record.triggers += (Dequeue(trigger.name, trigger.dequeued),)
             stall = Cause.GAVE_UP
-        rights = self._executor.restrictions(transaction)
+        rights = self._executor.context_of(transaction).limits.restrictions
         knows_more = not trigger.definition.as_invoker and rights is not None and rights.hides
         if knows_more and not reason.startswith(_VALIDATIONS):
             reason = "SHOW TRIGGERS has the reason, which may name data that is hidden from you."

@@ -13,7 +13,6 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
     fresh_ids,
     writer_of,
 )
-from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.write_set import WriteSet
@@ -35,14 +34,12 @@ class NewNode:
         properties = self.properties.columns(chunk, execution)
         if not self.names:
             step.create_nodes(ids, self.labels, properties)
-            _note(chunk, execution, step, None)
             return
         columns = [boxed(name.evaluate(chunk, execution.context)) for name in self.names]
         values = [sum(map(given_names, row), self.labels) for row in zip(*columns, strict=True)]
         for labels, rows in rows_by_names(values).items():
             part = {key: vector.take(rows) for key, vector in properties.items()}
             step.create_nodes(ids[rows], labels, part)
-            _note(chunk, execution, step, rows)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +60,6 @@ class NewRelationship:
         sources, targets = _end(columns, self, self.source), _end(columns, self, self.target)
         if self.name is None:
             step.create_relationships(ids, self.type, sources, targets, properties)
-            _note(chunk, execution, step, None)
             return
         for names, rows in rows_by_names(
             boxed(self.name.evaluate(chunk, execution.context))
@@ -71,7 +67,6 @@ class NewRelationship:
             type = one_type(names)
             part = {key: vector.take(rows) for key, vector in properties.items()}
             step.create_relationships(ids[rows], type, sources[rows], targets[rows], part)
-            _note(chunk, execution, step, rows)
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,14 +113,6 @@ def one_type(names: tuple[str, ...]) -> str:
             f"A relationship has exactly one type, but $(...) names {len(names)}."
         )
     return names[0]
-
-
-def _note(chunk: Chunk, execution: Execution, step: WriteSet, rows: IntArray | None) -> None:
-    """In a shared run, record which request each of the newest entities belongs to."""
-    shared = writer_of(execution).shared
-    if shared is not None:
-        owners = chunk.columns[REQUEST].data
-        shared.note(step, owners if rows is None else owners[rows])
 
 
 def _end(columns: dict[str, Vector], relationship: NewRelationship, name: str) -> IntArray:

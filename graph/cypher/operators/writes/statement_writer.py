@@ -30,10 +30,6 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import (
     Counters,
-    CreateNodes,
-    CreateRelationships,
-    SetNodeProperty,
-    SetRelationshipProperty,
     WriteSet,
 )
 from rayft.graph.storage.writes.growth import growth_bytes
@@ -43,7 +39,6 @@ from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = [
     "PropertySource",
-    "SharedWrites",
     "StatementWriter",
     "columns_by_key",
     "consume",
@@ -54,27 +49,9 @@ __all__ = [
     "writer_of",
 ]
 
-RowOperation = CreateNodes | CreateRelationships | SetNodeProperty | SetRelationshipProperty
-_ROW_OPERATIONS = (CreateNodes, CreateRelationships, SetNodeProperty, SetRelationshipProperty)
-
-
-class SharedWrites:
-    """Records which request each row of each write came from, in a shared run."""
-
-    __slots__ = ("noted",)
-
-    def __init__(self) -> None:
-        self.noted: list[tuple[RowOperation, IntArray]] = []
-
-    def note(self, step: WriteSet, owners: IntArray) -> None:
-        """Record the request that each row of a step's last operation belongs to."""
-        operation = step.operations[-1]
-        assert isinstance(operation, _ROW_OPERATIONS), "no plan with other writes is shared"
-        self.noted.append((operation, owners))
-
 
 class StatementWriter:
-    """Writes of one statement, or (``shared``) of many that run together."""
+    """The writes of one statement."""
 
     __slots__ = (
         "_budget",
@@ -85,7 +62,6 @@ class StatementWriter:
         "counters",
         "root",
         "run_piece",
-        "shared",
         "write_set",
     )
 
@@ -111,14 +87,13 @@ class StatementWriter:
         self.write_set = WriteSet()
         self.counters = Counters()
         self.applied = 0  # steps so far
-        self.shared: SharedWrites | None = None
         # Where generated code may run: ``run_piece`` of ``codegen/pieces.py``.
         self.run_piece: Callable[..., Chunk | None] | None = None
 
     @property
     def may_write_in_parts(self) -> bool:
         """Whether an operator may divide its write set into several steps."""
-        return self._last is None and self.shared is None
+        return self._last is None
 
     def new_step(self) -> WriteSet:
         """Make an empty write set that takes the values which this database may store."""

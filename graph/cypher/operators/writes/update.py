@@ -25,7 +25,6 @@ from rayft.graph.cypher.operators.base import (
     slices,
 )
 from rayft.graph.cypher.operators.writes.statement_writer import (
-    SharedWrites,
     columns_by_key,
     consume,
     kind_name,
@@ -34,9 +33,8 @@ from rayft.graph.cypher.operators.writes.statement_writer import (
     stored,
     writer_of,
 )
-from rayft.graph.cypher.plan import REQUEST
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.errors import CypherTypeError, LimitError
+from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, boxed
@@ -267,9 +265,6 @@ def _add(
         return
     if step.action == "property":
         _set(pending, kind, ids, step.key, vector)
-        shared = writer_of(execution).shared
-        if shared is not None and len(ids):
-            _note(shared, pending, vector, chunk)
         return
     maps = maps_of(vector, execution.context.root)
     if step.action == "replace":
@@ -312,13 +307,6 @@ def _set(pending: WriteSet, kind: Kind, ids: IntArray, key: str, vector: Vector)
         pending.set_node_property(ids, key, vector)
     else:
         pending.set_relationship_property(ids, key, vector)
-
-
-def _note(shared: SharedWrites, pending: WriteSet, vector: Vector, chunk: Chunk) -> None:
-    if vector.null_mask().any():
-        # Whether a removal counts depends on what was there: such requests run one by one.
-        raise LimitError("removal in a shared run")
-    shared.note(pending, chunk.columns[REQUEST].data)
 
 
 def _remove_others(

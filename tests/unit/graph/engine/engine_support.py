@@ -2,20 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
-from dataclasses import dataclass, field
-from itertools import groupby
+from collections.abc import Mapping
 from pathlib import Path as File
 from random import Random
 from typing import Any
 
 import numpy as np
+import pytest
 from neo4j.time import DateTime
 
 from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
 from rayft.graph.errors import GraphError
-from rayft.graph.shared_runs import Outcome, run_alone, run_shared
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.storage.write_set import WriteSet
@@ -27,12 +24,6 @@ NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 
 # Plans are shared by all graphs of a test run, as by all transactions of a server.
 _ENGINE = Engine()
-
-
-@dataclass
-class BatchOutcome:
-    results: list[Result | GraphError] = field(default_factory=list)
-    writes: list[tuple[tuple[int, ...], WriteSet]] = field(default_factory=list)  # with positions
 
 
 class Graph:
@@ -78,34 +69,15 @@ class Graph:
         assert len(rows) == 1 and len(rows[0]) == 1, rows
         return rows[0][0]
 
-    def batch(self, requests: Sequence[tuple[str, Mapping[str, Any]]]) -> BatchOutcome:
-        """Run autocommit requests as a leader does, except that two are enough to share a run."""
-        prepared = [(self.engine.prepare(text), parameters) for text, parameters in requests]
-        world: dict[str, Any] = {"now": NOW, "limits": self.limits, "random": Random(3)}
-        batch = BatchOutcome()
-        for key, alike in groupby(prepared, lambda each: each[0].batchable and each[0].plan_key):
-            group = list(alike)
-            with suppress(GraphError):
-                shares = key and len(group) > 1
-                if shares and (ran := run_shared(self.root, self.allocator, group, **world)):
-                    self._enter(batch, ran)
-                    continue
-            for request in group:
-                try:
-                    ran = run_alone(self.engine, self.root, self.allocator, request, **world)
-                    self._enter(batch, ran)
-                except GraphError as error:
-                    batch.results.append(error)
-        return batch
-
-    def _enter(self, batch: BatchOutcome, ran: Outcome) -> None:
-        if ran.root is None:
-            self.root.apply(ran.write_set)
-        self.root, first = ran.root or self.root, len(batch.results)
-        batch.results += ran.results
-        if not ran.write_set.empty:
-            batch.writes.append((tuple(range(first, len(batch.results))), ran.write_set))
-            self.log.append(ran.write_set)
+    def error(self, text: str, **parameters: Any) -> GraphError:
+        """The error of a write, which must leave the root that others share as it was."""
+        before = self.digest()
+        with pytest.raises(GraphError) as raised:
+            transaction = self.transaction(shared=True)
+            transaction.run(self.engine.prepare(text), parameters)
+            self.root.fork().apply(transaction.write_set)
+        assert self.digest() == before
+        return raised.value
 
     def replayed(self) -> Root:
         """A fresh root to which everything written here was applied, by way of bytes."""

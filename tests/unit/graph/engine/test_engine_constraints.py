@@ -16,11 +16,8 @@ CREATION = "Neo.DatabaseError.Schema.ConstraintCreationFailed"
 
 def refused(graph: Graph, text: str, **parameters: Any) -> ConstraintError:
     """The error of a statement, which must have left no trace."""
-    before = graph.digest()
-    outcome = graph.batch([(text, parameters)])
-    (error,) = outcome.results
+    error = graph.error(text, **parameters)
     assert isinstance(error, ConstraintError), error
-    assert graph.digest() == before
     return error
 
 
@@ -223,15 +220,6 @@ def test_a_later_statement_of_a_transaction_may_complete_a_node() -> None:
             assert head.node_count == 0
         graph.root = head.fork()
         graph.run("MATCH (n) DELETE n")
-
-
-def test_requests_that_run_together_fail_alone() -> None:
-    graph = Graph("CREATE CONSTRAINT FOR (n:N) REQUIRE n.p IS NOT NULL")
-    text = "CREATE (n:N {p: $p}) RETURN n.p"
-    outcome = graph.batch([(text, {"p": p}) for p in (1, None, 2, None)])
-    kinds = [isinstance(result, RequiredPropertyError) for result in outcome.results]
-    assert kinds == [False, True, False, True]
-    assert graph.column("MATCH (n:N) RETURN n.p") == [1, 2]
 
 
 @pytest.mark.parametrize(

@@ -112,15 +112,3 @@ def test_errors_are_those_of_the_other_dialect(call):
             graph_in(memgraph).run(f"RETURN {call}")
         messages.append(str(caught.value))
     assert messages[0] == messages[1]
-
-
-def test_writes_with_a_deadline_still_share_a_run():
-    graph = graph_in(True)
-    outcome = graph.batch([("CREATE (:TTL {ttl: timestamp() + $s})", {"s": s}) for s in range(3)])
-    assert len(outcome.writes) == 1
-    assert graph.value("MATCH (n) RETURN max(n.ttl)") == NOW_MS * 1000 + 2
-
-
-@pytest.mark.parametrize("call", ["username()", "roles()"])
-def test_writes_that_name_their_user_do_not(call):
-    assert len(Graph().batch([(f"CREATE ({{by: {call}}})", {})] * 3).writes) == 3

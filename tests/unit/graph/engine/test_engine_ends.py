@@ -10,7 +10,7 @@ from engine_support import Graph
 
 from rayft.graph.cypher.operators.paths import ends
 from rayft.graph.cypher.rules import ends as rule
-from rayft.graph.engine import Engine, Result
+from rayft.graph.engine import Engine
 
 _ARROWS = ("-->", "-[:A]->", "<--", "<-[:B]-", "--", "-[:A|B]-")
 
@@ -145,15 +145,3 @@ def test_few_walks_are_walked(monkeypatch: pytest.MonkeyPatch) -> None:
         graph.run("MATCH (a:P), (b:P) WHERE (a.id + b.id) % $m = 0 CREATE (a)-[:K]->(b)", m=modulus)
         graph.engine = Engine()
         assert ("Expand(Ends)" in _operators(graph, text)) is expected
-
-
-def test_requests_of_a_batch_keep_their_ends() -> None:
-    graph = _new("CREATE CONSTRAINT FOR (n:P) REQUIRE n.id IS UNIQUE")
-    graph.run("UNWIND range(0, 9) AS i CREATE (:P {id: i})")
-    graph.run("MATCH (a:P), (b:P) WHERE b.id IN [a.id + 1, a.id * 2] CREATE (a)-[:K]->(b)")
-    text = "MATCH (a:P {id: $id})-->()-->()-->(b) RETURN DISTINCT b.id"
-    assert "Expand(Ends)" in _operators(graph, text)
-    outcome = graph.batch([(text, {"id": number}) for number in (1, 3, 1, 77, 0)])
-    for number, result in zip((1, 3, 1, 77, 0), outcome.results, strict=True):
-        assert isinstance(result, Result)
-        assert sorted(result.rows()) == sorted(graph.run(text, id=number))

@@ -123,22 +123,6 @@ def test_reading_alone_is_not_enough() -> None:
         )
 
 
-def test_in_a_batch_of_requests_only_what_succeeded_stays() -> None:
-    graph = Graph()
-    text = f"{_BATCH} OF 1 ROW ON ERROR %s FINISH"
-    outcome = graph.batch(
-        [
-            (text % "CONTINUE", {"values": [1, 0, 2]}),
-            (text % "FAIL", {"values": [1, 0]}),
-            ("MATCH (n:N) RETURN count(n)", {}),
-        ]
-    )
-    assert isinstance(outcome.results[1], GraphError)
-    assert not isinstance(outcome.results[2], GraphError)
-    assert outcome.results[2].rows() == [(2,)]
-    assert graph.replayed().node_count == graph.root.node_count == 2
-
-
 def test_time_that_is_up_ends_it_whatever_an_error_means() -> None:
     graph = Graph()
     now = iter(range(1_000_000))

@@ -175,9 +175,8 @@ def test_explain_profile_and_batches() -> None:
             (LABEL, Position(len(mode) + 10, 1, len(mode) + 11))
         ]
     texts = [f"MATCH (n:Person {{name: '{name}'}}) RETURN n.nme" for name in ("Ada", "Elizabeth")]
-    outcome = graph.batch([(text, {}) for text in texts])
-    for text, result in zip(texts, outcome.results, strict=True):
-        [key] = result.notifications  # type: ignore[union-attr]
+    for text in texts:
+        [key] = graph.result(text).notifications
         assert key.position == Position(text.index("nme"), 1, text.index("nme") + 1)
 
 

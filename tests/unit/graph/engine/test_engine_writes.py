@@ -309,7 +309,7 @@ def test_null_in_place_of_properties_is_refused_and_changes_nothing(text: str) -
     """A parameter that somebody forgot to fill must not remove what is there."""
     graph = Graph("CREATE (:A {x: 1, y: 2})-[:R {z: 3}]->(:B)")
     before = graph.digest()
-    [error] = graph.batch([(text, {"null": None})]).results
+    error = graph.error(text, null=None)
     assert isinstance(error, GraphError)
     assert "null" in error.message or "missing" in error.message
     assert graph.digest() == before

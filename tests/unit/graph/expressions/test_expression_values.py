@@ -383,32 +383,6 @@ def test_functions_of_the_graph():
             evaluate(text, {"x": column([1])})
 
 
-# ----------------------------------------------------------------------------- batched parameters
-
-
-def test_parameters_may_be_columns_by_request():
-    columns = {"x": column([10, 20, 30]), "l": column([[1], [2], [3]])}
-    run = context(parameter_columns=columns)
-    requests = Vector.of(Kind.INT, [2, 0, 0, 1])
-    chunk = Chunk({"@request": requests, "n": column([30, 30, 10, 20])}, 4)
-    scope = Scope({"n": N})
-    for text, expected in [
-        ("$x", [30, 10, 10, 20]),
-        ("n = $x", [T, F, T, T]),
-        ("$x + 1", [31, 11, 11, 21]),
-        ("1 IN $l", [F, T, T, F]),
-        ("[y IN $l | y + $x]", [[33], [11], [11], [22]]),
-        ("CASE WHEN n = 30 THEN $x ELSE 0 END", [30, 10, 0, 0]),
-        ("date({year: $x}).year", [30, 10, 10, 20]),
-        ("reduce(a = 0, y IN [1] | a + $x)", [30, 10, 10, 20]),
-    ]:
-        assert (
-            compile_expression(expression(text), scope).evaluate(chunk, run).to_list() == expected
-        )
-    with pytest.raises(CypherArgumentError, match="Expected parameter"):
-        compile_expression(expression("$y"), scope).evaluate(chunk, run)
-
-
 def test_aggregates_and_patterns_are_the_planners():
     for text in ("count(*)", "sum(1)", "[(a)-->(b) | 1]"):
         with pytest.raises(AssertionError):

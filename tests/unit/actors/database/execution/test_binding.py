@@ -31,7 +31,7 @@ def binder():
 
 
 def bind(binder, request, text=WRITE, record=FIRST):
-    return binder.bind(request, record, binder.engine(record).prepare(text))
+    return binder.bind(binder.context(request, record), binder.engine(record).prepare(text))
 
 
 def test_texts_that_differ_in_literals_share_a_binding(binder):
@@ -66,9 +66,8 @@ def test_a_lost_right_holds_from_the_next_statement(binder, later):
 
 
 def test_an_altered_database_and_new_functions_are_bound_anew(binder):
-    bound = bind(binder, ADA)
-    nested = bind(binder, ADA, record=structs.replace(FIRST, nested_properties=True))
-    assert (bound.limits.nested_properties, nested.limits.nested_properties) == (False, True)
+    records = FIRST, structs.replace(FIRST, nested_properties=True)
+    assert [binder.context(ADA, one).limits.nested_properties for one in records] == [False, True]
     bound = bind(binder, ADA)
     binder.set_functions({})
     assert bind(binder, ADA) is not bound

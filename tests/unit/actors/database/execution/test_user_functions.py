@@ -25,7 +25,7 @@ from rayft.actors.database.execution.user_code import make_registration, read_re
 from rayft.actors.database.execution.watchdog import Watchdog, _Watched
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import ANY_STALENESS, Pull, Register
+from rayft.actors.database.rpc.requests import ANY_STALENESS, Pull, Register, Request
 from rayft.actors.database.state_machine.log_commands import (
     FunctionChanged,
     TransactionId,
@@ -327,7 +327,9 @@ def test_functions_leave_the_servers_own_procedures_alone() -> None:
     for functions in ({}, dict([make_registration(numbers, "numbers", ("a", "b"))])):
         server.executor.set_functions(server.machine.replica.databases, functions)
         prepared = server.engine.prepare("CALL db.ping()")
-        transaction = server.executor.reader(server.database, Root.empty(), QueryLimits())
+        transaction = server.executor.binder.context(Request(), server.database.record).begin(
+            Root.empty()
+        )
         assert transaction.run(prepared).rows() == [("mine",)]
 
 

@@ -16,11 +16,11 @@ from rayft.actors.database.rpc.requests import Commit, Request
 from rayft.actors.database.state_machine import log_commands
 from rayft.bolt.packer import Packer
 from rayft.bolt.packstream import Structure
-from rayft.graph.engine import QueryLimits
+from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.cdc.change_log import ChangeLog
 from rayft.graph.storage.digest import digest
-from rayft.graph.storage.write_set_codec import decode
+from rayft.graph.storage.writes.packed_changes import decode_logged
 from tests.make_request import Autocommit
 
 
@@ -48,7 +48,11 @@ def rows(machines: Machines, query: str, server_id: int = 0, **values: Any) -> l
     """A read on one server."""
     server = machines.servers[server_id] if server_id else machines.leader
     database = server.database
-    transaction = server.executor.reader(database, database.view(), QueryLimits())
+    transaction = (
+        server.executor.binder.context(Request(), database.record)
+        .limited(caller=None)
+        .begin(database.view())
+    )
     return [tuple(row) for row in transaction.run(server.engine.prepare(query), values).rows()]
 
 
@@ -271,12 +275,13 @@ def test_a_second_database_follows() -> None:
 def test_nothing_is_captured_unless_it_is_wanted() -> None:
     machines = Machines()
     machines.lead(1)
+    machines.leader.engine.code_generation = ALWAYS
     before = len(machines.log)
     run(machines, *["CREATE (:A)"] * 8)
     (entry,) = machines.log[before:]
     command = log_commands.decode(log_commands.join([entry.data])[0])
     assert isinstance(command, log_commands.Transactions)
-    (write_set,) = map(decode, command.write_sets)  # one for all of them
+    (write_set,) = map(decode_logged, command.write_sets)  # one for all of them
     assert not write_set.capture
     assert machines.leader.machine.replica.database.head.changes == ChangeLog()
 

@@ -18,7 +18,6 @@ from rayft.actors.database.state_machine.commit.pipeline import Pipeline
 from rayft.actors.database.state_machine.commit.write import Write
 from rayft.actors.database.storage.damage import UnderRepair
 from rayft.graph.cypher.codegen import ALWAYS
-from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.entity_changes import NewNode
 from rayft.graph.storage.store import Root
@@ -180,34 +179,12 @@ def test_a_write_is_judged_after_those_that_are_not_applied_yet(
 
 
 @pytest.mark.parametrize(
-    ("count", "restricted", "write_sets"), [(7, None, 7), (8, None, 1), (17, 8, 3)]
-)
-def test_statements_with_one_plan_share_a_run_unless_restricted(
-    monkeypatch, count: int, restricted: int | None, write_sets: int
-) -> None:
-    bench = Branches()
-    writes = [
-        bench.request(Autocommit, f"CREATE ({{i: {i}}})", database="one") for i in range(count)
-    ]
-    rights = restrictions_of(privileges("ALL") | privileges("TRAVERSE", labels=["X"], denied=True))
-    limited = restricted and writes[restricted]
-    monkeypatch.setattr(
-        bench.leader.executor, "restrictions", lambda t: rights if t.request is limited else None
-    )
-    bench.submit(*writes)
-    bench.leader.machine.turn()
-    (pending,) = bench.leader.machine.replica.pending
-    assert len(pending.ids) == count
-    assert len(log_commands.decode(pending.payload).write_sets) == write_sets
-
-
-@pytest.mark.parametrize(
     ("requirement", "middle", "error", "write_sets"),
     [
         ("n.id IS UNIQUE", "MATCH (n:N {id: 1}) SET n.v = 7", "", 1),
         ("n.id IS UNIQUE", "MATCH (n:N {id: 1}) SET n.v = 7 RETURN 1 / (n.v - 7)", "Arithmetic", 3),
         ("n.id IS UNIQUE", "MATCH (n:N {id: 1}) SET n.v = 7 CREATE (:N {id: 1})", "Constraint", 3),
-        ("n.v IS NOT NULL", "MATCH (n:N {id: 1}) REMOVE n.v", "Constraint", 4),
+        ("n.v IS NOT NULL", "MATCH (n:N {id: 1}) REMOVE n.v", "Constraint", 3),
     ],
 )
 def test_chained_statements_behave_as_if_each_ran_alone(

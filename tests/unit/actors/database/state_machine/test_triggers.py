@@ -16,7 +16,6 @@ from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.isolation.recording import Recording
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Request
-from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.snapshot import read_snapshot, write_snapshot
 from tests.checkers.integrity import check_integrity
@@ -31,7 +30,7 @@ HOOK_FAILED = b"Neo.ClientError.Transaction.TransactionHookFailed"
 
 def rows_of(machine: Any, query: str) -> list[Any]:
     database = machine.replica.database
-    reader = machine.executor.reader(database, database.view(), QueryLimits())
+    reader = machine.executor.binder.context(Request(), database.record).begin(database.view())
     found = reader.run(machine.executor.binder.engine(database.record).prepare(query)).rows()
     return [row[0] if len(row) == 1 else tuple(row) for row in found]
 

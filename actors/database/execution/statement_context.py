@@ -1,0 +1,63 @@
+"""Whose a statement is, and what it may use. Every way of running a statement takes this value.
+
+``Binder.context`` makes it for a user and a database, and ``Executor.context_of`` adds the
+deadline, the cancellation and the memory of one transaction. A way enters the engine by ``begin``,
+so it cannot leave a field out. ``DESIGN.md`` lists the ways.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.execution.runtime import Runtime
+from rayft.actors.database.rpc.requests import Request
+from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.storage.store import IdAllocator, Root
+from rayft.graph.values.temporal.values import Moment
+
+__all__ = ["StatementContext"]
+
+
+class StatementContext(Struct, frozen=True, eq=False):
+    """The context of statements. It holds until users, databases or functions change."""
+
+    version: int  # the ``Guard.version`` in which it was made
+    user: Request  # has only the fields that say who asks
+    database: DatabaseRecord
+    engine: Engine  # for that database's dialect and language
+    runtime: Runtime  # has the time of day, and random numbers
+    limits: QueryLimits  # the user's rights, the deadline, the cancellation and the memory
+
+    def limited(self, **limits: Any) -> StatementContext:
+        """This context with other values for some fields of ``limits``."""
+        return replace(self, limits=replace(self.limits, **limits))
+
+    def begin(
+        self,
+        root: Root,
+        ids: IdAllocator | None = None,
+        *,
+        explicit: bool = False,
+        shared: bool = True,
+        began: Moment | None = None,
+        clock: Callable[[], Moment] | None = None,
+    ) -> Transaction:
+        """Begin a ``Transaction`` of the engine on ``root``. Without ``ids`` it can only read."""
+        runtime = self.runtime
+        return Transaction(
+            self.engine,
+            root,
+            ids,
+            now=began or runtime.now(),
+            random=runtime.rng,
+            read_only=ids is None,
+            limits=self.limits,
+            explicit=explicit,
+            shared=shared,
+            clock=clock,
+        )
