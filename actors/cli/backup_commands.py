@@ -12,7 +12,7 @@ from __future__ import annotations
 import re
 import signal
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
@@ -223,14 +223,25 @@ def _backup(
             forget=forget_dropped,
         )
         return
-    if not force and location.exists(name):
+    if not force:
+        _check_absent(location, name)
+    with _rows([address], database, wanted) if source is None else _copied(source) as (rows, show):
+        head = location.receive(name, rows if force else _while_absent(location, name, rows), show)
+    click.echo(f"{location.describe(name)}: {_described(head)}")
+    _note_omissions(location, name)
+
+
+def _check_absent(location: Location, name: str) -> None:
+    if location.exists(name):
         raise Failed(
             f"{location.describe(name)} exists already; choose another name, or add --force"
         )
-    with _rows([address], database, wanted) if source is None else _copied(source) as (rows, show):
-        head = location.receive(name, rows, show)
-    click.echo(f"{location.describe(name)}: {_described(head)}")
-    _note_omissions(location, name)
+
+
+def _while_absent(location: Location, name: str, rows: Iterable[bytes]) -> Iterator[bytes]:
+    """The rows of a backup, which fails if another file has taken its name by the last row."""
+    yield from rows
+    _check_absent(location, name)
 
 
 def _note_omissions(location: Location, name: str) -> None:

@@ -18,6 +18,7 @@ from rayft.actors.base.config import (
     load_coordination,
     load_raft,
 )
+from rayft.actors.base.output_paths import check_no_database
 from rayft.actors.cli.subcommand import run_subcommand
 
 __all__ = ["cluster_yaml", "config"]
@@ -169,6 +170,10 @@ def _command(
         return
     if Path(output).exists() and not force:
         raise click.ClickException(f"{output} exists already: add --force to replace it")
+    try:
+        check_no_database(Path(output))
+    except FileExistsError as error:
+        raise click.ClickException(str(error)) from None
     Path(output).write_text(text, "utf-8")
     click.echo(f"{output}: {len(found.members)} hosts. Start them: ray up {output}")
 

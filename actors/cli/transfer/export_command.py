@@ -27,7 +27,6 @@ from rayft.actors.tools.client.public_names import RayftError, Record, connect
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.export_files import (
     ENDINGS,
-    check_target,
     form_of,
     replacing,
     write_graph,
@@ -57,7 +56,9 @@ def export(arguments: Sequence[str]) -> int:
     is_flag=True,
     help="CSV: leave text as it is that a spreadsheet would run as a formula.",
 )
-@click.option("--force", is_flag=True, help="Replace TARGET, with all that it holds.")
+@click.option(
+    "--force", is_flag=True, help="Replace TARGET, with all that it holds, but no database."
+)
 @database_option
 def _export(
     target: Path,
@@ -133,11 +134,9 @@ def _new(target: Path, force: bool) -> Iterator[Path]:
         yield target
         return
     try:
-        check_target(target, force, "add --force", force=force)
-    except OSError as error:
-        raise Failed(str(error)) from None
-    try:
-        with replacing(target) as new:
+        with replacing(target, force, "add --force", force=force) as new:
             yield new
     except OSError as error:
-        raise Failed(f"{target} cannot be written: {error}") from None
+        raise Failed(
+            f"{target} cannot be written: {error}" if error.errno else str(error)
+        ) from None

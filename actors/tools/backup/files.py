@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from rayft.actors.base.errors import RayftError
+from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.database.storage.backup_file import BLOCKS, MAGIC, BackupHead, read_backup_head
 from rayft.actors.database.storage.backup_manifest import Wanted
 from rayft.actors.database.storage.disk import sync, sync_directory
@@ -68,11 +69,13 @@ def receive_backup(
 ) -> BackupHead:
     """Write a backup file atomically and durably, and return its head.
 
-    A file that was there is replaced. Raises ``BackupRefused``, and what ``rows`` raises.
+    A file that was there is replaced, unless it is part of a database.
+    Raises ``BackupRefused``, and what ``rows`` raises.
     """
-    temporary = path.with_name(path.name + ".part")
+    temporary = path.parent / unfinished_name(path.name)
     try:
-        with open(os.open(temporary, os.O_RDWR | os.O_CREAT | os.O_TRUNC, FILE_MODE), "wb") as file:
+        check_replaceable(path)
+        with open(os.open(temporary, os.O_RDWR | os.O_CREAT | os.O_EXCL, FILE_MODE), "wb") as file:
             size = 0
             for row in rows:
                 file.write(row)

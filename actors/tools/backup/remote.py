@@ -26,6 +26,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import unquote
 
+from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.tools.backup.file_names import backup_names, log_names
 from rayft.actors.tools.backup.files import (
@@ -127,9 +128,12 @@ class RemoteFolder:
     def receive(self, name: str, rows: Iterable[bytes], progress: ShowProgress) -> BackupHead:
         with temporary_file() as local:
             head = receive_backup(local, rows, progress)
+            unfinished = unfinished_name(name)
 
             def upload(files: Any) -> None:
-                with self._staged(files, name) as part:
+                if "local" in files.protocol:
+                    check_replaceable(Path(self._path, name))
+                with self._staged(files, name, unfinished) as part:
                     files.put_file(str(local), part)
                     size = files.info(part)["size"]
                     with files.open(part, "rb") as file:
@@ -150,7 +154,7 @@ class RemoteFolder:
             if _is_object_store(files):
                 files.pipe_file(f"{self._path}/{name}", data)
                 return
-            with self._staged(files, name) as part:
+            with self._staged(files, name, f"{name}.part") as part:
                 if self._connections.is_sftp:  # it does not wait for each piece's answer
                     files.ftp.putfo(BytesIO(data), part)
                 else:
@@ -188,10 +192,10 @@ class RemoteFolder:
         return self._call(name, action)
 
     @contextmanager
-    def _staged(self, files: Any, name: str) -> Iterator[str]:
+    def _staged(self, files: Any, name: str, unfinished: str) -> Iterator[str]:
         """A path to write to, which gets the name if the block ends well."""
         final = f"{self._path}/{name}"
-        part = f"{final}.part"
+        part = f"{self._path}/{unfinished}"
         if _is_object_store(files) and _may_exist(files, final):
             try:
                 yield part

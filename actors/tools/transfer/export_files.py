@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import sys
 from collections.abc import Callable, Iterator, Sequence
@@ -9,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Final
 
+from rayft.actors.base.output_paths import check_replaceable, unfinished_name
 from rayft.actors.tools.transfer.cypher_writer import CypherWriter
 from rayft.actors.tools.transfer.entities import GraphWriter
 from rayft.actors.tools.transfer.exporter import GraphReader
@@ -17,7 +19,7 @@ from rayft.actors.tools.transfer.json_lines import JsonLinesWriter
 from rayft.actors.tools.transfer.tables.csv_writer import SCHEMA_FILE, CsvWriter, is_export_file
 from rayft.actors.tools.transfer.tables.parquet_files import ParquetWriter
 
-__all__ = ["ENDINGS", "check_target", "form_of", "replacing", "write_graph"]
+__all__ = ["ENDINGS", "form_of", "replacing", "write_graph"]
 
 ENDINGS: Final = {
     ".csv": "csv",
@@ -37,24 +39,23 @@ def form_of(target: Path) -> str | None:
     return ENDINGS.get(ending, "csv" if not ending or target.is_dir() else None)
 
 
-def check_target(target: Path, replace: bool, way_to_replace: str, *, force: bool = False) -> None:
+def _check_target(target: Path, replace: bool, way_to_replace: str, force: bool) -> None:
     """Refuse a target that an export must not take the place of.
 
     Raises ``FileNotFoundError`` if its folder is missing. Raises ``FileExistsError`` without
     ``replace`` for anything but an empty folder, and without ``force`` for a folder with other
-    files than an export's.
+    files than an export's, and always for a database.
     """
     if not target.parent.is_dir():
         raise FileNotFoundError(f"the folder {target.parent} does not exist")
+    check_replaceable(target)
     if target.is_dir():  # it is removed, with all that it holds
-        if target.samefile("."):
-            raise FileExistsError(f"{target} is the working directory; name a folder in it")
         other = next((one for one in target.iterdir() if not is_export_file(one)), None)
         if other and not force:
             raise FileExistsError(
                 f"{target} has files that are no export, such as {other.name}; choose another name"
             )
-    if not replace and (any(target.iterdir()) if target.is_dir() else target.exists()):
+    if not replace and (any(target.iterdir()) if target.is_dir() else os.path.lexists(target)):
         raise FileExistsError(f"{target} exists already; choose another name, or {way_to_replace}")
 
 
@@ -87,16 +88,36 @@ def _opened(path: Path) -> Iterator[IO[str]]:
 
 
 @contextmanager
-def replacing(target: Path) -> Iterator[Path]:
-    """Yield a temporary path beside the target, which replaces it on success."""
-    new = target.with_name(f"{target.name}.part")
-    _remove(new)
+def replacing(
+    target: Path, replace: bool, way_to_replace: str, *, force: bool = False
+) -> Iterator[Path]:
+    """Yield a temporary path beside the target, which replaces it on success.
+
+    Raises as ``_check_target`` does, also for what has come there during the export.
+    """
+    _check_target(target, replace, way_to_replace, force)
+    place = target.resolve() if target.is_dir() else target
+    new = place.with_name(unfinished_name(place.name))
     try:
         yield new
-        _remove(target)
-        new.rename(target)
+        _check_target(place, replace, way_to_replace, force)
+        _put_in_place(new, place)
     finally:
         _remove(new)
+
+
+def _put_in_place(new: Path, target: Path) -> None:
+    """Rename a file or folder. What was at ``target`` is removed only after that has succeeded."""
+    if not (os.path.lexists(target) and (new.is_dir() or target.is_dir())):
+        new.replace(target)
+        return
+    old = target.rename(new.with_suffix(".old"))
+    try:
+        new.rename(target)
+    except BaseException:
+        old.rename(target)
+        raise
+    _remove(old)
 
 
 def _remove(path: Path) -> None:

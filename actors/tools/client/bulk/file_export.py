@@ -16,7 +16,6 @@ from rayft.actors.tools.data_frames.frame import FrameError
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.export_files import (
     ENDINGS,
-    check_target,
     form_of,
     replacing,
     write_graph,
@@ -42,10 +41,9 @@ def export(
     if form is None or form not in ENDINGS.values():
         forms = ", ".join(sorted(set(ENDINGS.values())))
         raise ValueError(f"the file's ending, or the argument format, must be one of {forms}")
-    check_target(target, replace, "pass replace=True")
     try:
         with (
-            replacing(target) as new,
+            replacing(target, replace, "pass replace=True") as new,
             Transaction._made(runner, Options(read=True)) as transaction,
         ):
             if query is not None:

@@ -7,6 +7,7 @@ among those by name, so one mapping serves each new delivery of the same tables.
 from __future__ import annotations
 
 import os
+import re
 from collections.abc import Sequence
 from dataclasses import fields, replace
 from pathlib import Path
@@ -168,7 +169,12 @@ class MappingFile:
 def save_mapping(
     path: Path, tables: Sequence[tuple[Table, TableMapping]], options: Options
 ) -> None:
-    """Write mappings to a YAML file from which ``MappingFile`` reads them again."""
+    """Write mappings to a YAML file from which ``MappingFile`` reads them again.
+
+    Raises ``FileProblem`` if another kind of file is there, as when the flag's value was forgotten.
+    """
+    if path.is_file() and path.stat().st_size and not _is_mapping(path):
+        raise FileProblem(f"{path} exists already, and is no mapping; choose another name")
     entries = []
     for table, mapping in tables:
         values: dict[str, Any] = msgspec.to_builtins(replace(mapping, columns={}))
@@ -190,6 +196,12 @@ def save_mapping(
         document, sort_keys=False, allow_unicode=True, default_flow_style=None, width=100
     )
     path.write_text(text, "utf-8")
+
+
+def _is_mapping(path: Path) -> bool:
+    """Whether a file looks like a mapping, which may have been edited and have mistakes."""
+    with path.open("rb") as file:
+        return re.search(rb"""(?m)^[{ "']*tables["' ]*:""", file.read(2**16)) is not None
 
 
 def _written(name: str, column: Column) -> str | _Column:

@@ -1,0 +1,68 @@
+"""The rules for a path that a user names for output, such as that of an export or a backup.
+
+No flag lets output take the place of a database. Unfinished output has a name that nothing else
+has, so nothing is removed to make room for it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import secrets
+from pathlib import Path
+
+__all__ = ["check_no_database", "check_replaceable", "unfinished_name"]
+
+# A server's directory has all of these. One that has lost a part is still known by its name.
+_SERVER_FILES = ("identity.json", "raft", "snapshots")
+_SERVER_NAME = re.compile(r"server_\d+")
+# What a database keeps beside its servers' directories, and cannot do without.
+_BESIDE_SERVERS = re.compile(r"server_\d+\.keeper|rayft\.shared|auth_token")
+# A name has at most 255 bytes, and a character at most four.
+_NAME_CHARACTERS_MAX = 56
+
+
+def unfinished_name(name: str) -> str:
+    """A new name for output that is to be called ``name`` once it is complete."""
+    return f"{name[:_NAME_CHARACTERS_MAX]}.{secrets.token_hex(8)}.part"
+
+
+def check_replaceable(target: Path) -> None:
+    """Raise ``FileExistsError`` if something is at ``target`` that output must never replace."""
+    if target.is_dir():
+        if target.samefile("."):
+            raise FileExistsError(f"{target} is the working directory; name a folder in it")
+        if _holds_working_directory(target):
+            raise FileExistsError(f"{target} holds the working directory; choose another name")
+    elif target.exists() and not target.is_file():
+        raise FileExistsError(f"{target} is a device, a pipe or a socket; name a file")
+    check_no_database(target)
+
+
+def check_no_database(target: Path) -> None:
+    """Raise ``FileExistsError`` if ``target`` is a database, holds one, or is a part of one."""
+    if not target.exists():
+        return
+    remedy = "A database is never replaced; choose another name"
+    for path in (target.resolve(), Path(os.path.abspath(target))):  # a part may be a link
+        for part in (path, *path.parents):
+            if _is_server(part) or (
+                _BESIDE_SERVERS.fullmatch(part.name.lower())
+                and any(map(_is_server, part.parent.glob("server_*")))
+            ):
+                raise FileExistsError(f"{target} is part of the database {part.parent}. {remedy}")
+    for folder, names, _ in os.walk(target):
+        if any(_is_server(Path(folder, name)) for name in names):
+            raise FileExistsError(f"{target} holds the database {folder}. {remedy}")
+
+
+def _is_server(folder: Path) -> bool:
+    found = sum(os.path.exists(folder / name) for name in _SERVER_FILES)
+    return found + bool(_SERVER_NAME.fullmatch(folder.name)) >= len(_SERVER_FILES)
+
+
+def _holds_working_directory(folder: Path) -> bool:
+    try:
+        return any(map(folder.samefile, Path.cwd().parents))
+    except OSError:  # the working directory was removed, or is below one of another user
+        return False
