@@ -14,16 +14,19 @@ from __future__ import annotations
 
 import json
 import logging
+import os
 import sys
 import threading
 import time
 import traceback
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
-from logging.handlers import RotatingFileHandler, WatchedFileHandler
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+from rayft.actors.base.open_directory import DIRECTORY_MODE, OpenDirectory
 
 if TYPE_CHECKING:
     from structlog.typing import EventDict
@@ -42,17 +45,58 @@ __all__ = [
 # Two old files and the current one: enough to look back some days, bounded.
 LOG_BYTES_MAX = 10 * 2**20
 LOG_FILES_KEPT = 2
+_LOG_MODE = 0o666  # less the umask, so that an operator can open the folder to a collector of logs
 REPEATED_SECONDS = 60.0
 # Lines that are remembered; the oldest is forgotten first.
 REPEATED_MAX = 200
 
 
-def _rotating_file(path: Path, files_kept: int = LOG_FILES_KEPT) -> RotatingFileHandler:
-    """A file that begins anew when it is full, while the newest old ones are kept."""
-    path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    return RotatingFileHandler(
-        path, maxBytes=LOG_BYTES_MAX, backupCount=files_kept, encoding="utf-8"
-    )
+class _RotatingFile:
+    """A file that begins anew when it is full, while the newest old ones are kept.
+
+    Without ``files_kept``, it only follows the rotations of others. The handlers of ``logging``
+    rotate by the path, where another database's logs may be by then.
+    """
+
+    def __init__(self, path: Path, files_kept: int | None = LOG_FILES_KEPT) -> None:
+        path.parent.mkdir(mode=DIRECTORY_MODE, parents=True, exist_ok=True)
+        self._folder, self._name = OpenDirectory(path.parent), path.name
+        self._files_kept = files_kept
+        self._open()
+
+    def _open(self) -> None:
+        """Open the file, and keep it open: a process that has no descriptors left must say so."""
+        flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+        self._descriptor = self._folder.descriptor(self._name, flags, _LOG_MODE)
+        self._status = os.fstat(self._descriptor)
+
+    def write(self, text: str) -> None:
+        data = text.encode("utf-8", "backslashreplace")
+        try:
+            status = self._folder.stat(self._name)
+            is_current, size = os.path.samestat(status, self._status), status.st_size
+        except FileNotFoundError:
+            is_current, size = False, 0
+        if self._files_kept and size and size + len(data) >= LOG_BYTES_MAX:
+            self._rotate(self._files_kept)
+            is_current = False
+        if not is_current:
+            last = self._descriptor
+            self._open()
+            os.close(last)
+        while data:
+            data = data[os.write(self._descriptor, data) :]
+
+    def _rotate(self, files_kept: int) -> None:
+        for number in reversed(range(files_kept)):
+            newer = f"{self._name}.{number}" if number else self._name
+            with suppress(FileNotFoundError):
+                self._folder.rename(newer, f"{self._name}.{number + 1}")
+
+    def close(self) -> None:
+        """Close the file. Later writes raise ``OSError``."""
+        self._folder.close()
+        os.close(self._descriptor)
 
 
 def event_file(
@@ -62,9 +106,7 @@ def event_file(
 
     Without ``files_kept``, another process rotates the file, and this one follows.
     """
-    if files_kept is None:
-        return partial(_append, WatchedFileHandler(path, encoding="utf-8"), server_id)
-    return partial(_append, _rotating_file(path, files_kept), server_id)
+    return partial(_append, logging.StreamHandler(_RotatingFile(path, files_kept)), server_id)
 
 
 def _append(file: logging.Handler, server_id: int, event: dict[str, Any]) -> None:
@@ -111,16 +153,14 @@ class OwnLog:
     """A log file that needs no configuration of the process. Thread-safe."""
 
     def __init__(self, path: Path, server_id: int) -> None:
-        self._file = _rotating_file(path)
+        self._file = logging.StreamHandler(_RotatingFile(path))
         self._file.handleError = lambda record: None  # type: ignore[method-assign]  # it would print
         self._server_id = server_id
         self._repetitions = Repetitions()
-        self._closed = False
 
     def append(self, event: dict[str, Any]) -> None:
         """Write an event as it is."""
-        if not self._closed:  # the handler would open its file again
-            _append(self._file, self._server_id, event)
+        _append(self._file, self._server_id, event)
 
     def write(self, level: str, event: str, /, **fields: Any) -> None:
         """Write the line that structlog's method ``level`` would write."""
@@ -135,8 +175,11 @@ class OwnLog:
         self.append({"level": level, **fields})
 
     def close(self) -> None:
-        self._closed = True
-        self._file.close()
+        self._file.acquire()
+        try:
+            self._file.stream.close()
+        finally:
+            self._file.release()
 
 
 class _Current(threading.local):
@@ -191,7 +234,7 @@ def configure_logs(path: Path, server_id: int) -> None:
     """Send everything that structlog and logging say to ``path``."""
     import structlog
 
-    handler = _rotating_file(path)
+    handler = logging.StreamHandler(_RotatingFile(path))
     logging.basicConfig(level=logging.INFO, handlers=[handler], format="%(message)s", force=True)
     structlog.configure(
         processors=[

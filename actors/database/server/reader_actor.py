@@ -11,6 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
+from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.platform import driver_without_pandas  # noqa: F401  # before neo4j
 
 # isort: split
@@ -66,7 +67,7 @@ class ReaderActor:
         channel: tuple[Sequence[str], bytes, int],
         board: str,
         server_id: int,
-        directory: str,
+        directory: tuple[str, tuple[int, int]],
         settings: QuerySettings,
     ) -> None:
         """Connect to the server, and serve it and its gateways from now on.
@@ -77,13 +78,20 @@ class ReaderActor:
             slot: the number in the name of the log file.
             channel: the server's endpoints and secret, and its number for this reader.
             board: the path of the server's board; empty if it has none.
+            directory: the path and the inode of the directory that the server has locked.
         """
         if version != installed_version():
             raise RayftError(
                 f"version {installed_version()} was installed after this server had started with "
                 f"{version}. Restart the server to give it readers again."
             )
-        configure_logs(Path(directory) / "log" / f"reader_{slot}.log", server_id)
+        root = OpenDirectory(Path(directory[0]))
+        if root.inode() != directory[1]:
+            raise RayftError(
+                f"{root.path} is no longer the directory that this server has opened. Move that "
+                "one back, or restart the server with its new path, to give it readers again."
+            )
+        configure_logs(root.path / "log" / f"reader_{slot}.log", server_id)
         sys.path += [entry for entry in module_path if entry not in sys.path]
         sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
         with suppress(OSError):
@@ -92,7 +100,7 @@ class ReaderActor:
         connection = dial(endpoints, secret, Greeting.new(Caller.READER, number))
         if connection is None:
             raise RayftError("the reader cannot connect to its server")
-        _Process(connection, server_id, secret, Path(directory), board, settings).start()
+        _Process(connection, server_id, secret, root, board, settings).start()
         log.info("reader started", pid=os.getpid())
 
 
@@ -104,7 +112,7 @@ class _Process:
         server: Connection,
         server_id: int,
         secret: bytes,
-        directory: Path,
+        directory: OpenDirectory,
         board: str,
         settings: QuerySettings,
     ) -> None:

@@ -13,13 +13,13 @@ import threading
 from collections.abc import Callable
 from contextlib import suppress
 from itertools import count
-from pathlib import Path
 from typing import Any
 
 import ray
 
 from rayft.actors.base.formats import installed_version
 from rayft.actors.base.logs import log
+from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.readers.board import Board, shared_board
 from rayft.actors.database.rpc.channels import Channels, frame_cutter
@@ -65,12 +65,12 @@ class ActorLauncher:
     def __init__(
         self,
         server_id: int,
-        directory: Path,
+        directory: OpenDirectory,
         settings: QuerySettings,
         poller: Poller,
         channels: Callable[[], Channels],
     ) -> None:
-        self._arguments = server_id, str(directory), settings
+        self._arguments = server_id, (str(directory.path), directory.inode()), settings
         self._channels = channels
         self._poller = poller
         self._numbers = count(1)

@@ -116,16 +116,15 @@ class ServerProcess:
     def _open(self) -> None:
         settings = self._settings
         self._directory = DataDirectory.open(Path(settings.directory), settings.server_id)
-        if (
-            settings.voters == (settings.server_id,)
-            and not (self._directory.path / "raft").exists()
+        if settings.voters == (settings.server_id,) and not self._directory.disk.root.exists(
+            "raft"
         ):
             self._directory.begin_alone()
         self._poller = Poller()
         self._mailbox = Mailbox(self._poller.wake)
         launcher = ActorLauncher(
             settings.server_id,
-            self._directory.path,
+            self._directory.disk.root,
             settings.queries,
             self._poller,
             lambda: self._channels,
@@ -162,7 +161,7 @@ class ServerProcess:
             removed=self._removed,
             dismiss=lambda peer: self._transport.dismiss(peer, _left_text(peer)),
             new_engine=engine_with_tasks(),
-            neighbours=NeighbourFiles(self._directory.path / "neighbours"),
+            neighbours=NeighbourFiles(self._directory.disk.root),
             reader_launcher=launcher,
             cores=usable_cores(),
         )

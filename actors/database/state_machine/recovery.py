@@ -31,7 +31,12 @@ from rayft.actors.database.execution.database import owner_of
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.state_machine.without_graph.quarantine import is_open_case
 from rayft.actors.database.storage.damage import DamageError
-from rayft.actors.database.storage.data_directory import FORMAT_VERSION, DataDirectory, Identity
+from rayft.actors.database.storage.data_directory import (
+    FORMAT_VERSION,
+    DataDirectory,
+    Identity,
+    check_in_place,
+)
 from rayft.actors.database.storage.disk import FileDisk
 from rayft.actors.database.storage.overlay_disk import OverlayDisk
 from rayft.actors.database.storage.snapshots import SnapshotMeta, SnapshotStore
@@ -89,10 +94,11 @@ class Recovery:
             raise DirectoryRefused(f"{path} is not a data directory of rayft: nothing to recover.")
         self.path = path
         self.damaged: list[str] = []  # the databases that ``run`` could not bring along
-        self._lock = DataDirectory.lock(path)
+        root, self._lock = DataDirectory.open_locked(path)
         try:
             self._identity = self._read_identity(server_id)
-            self._disk = FileDisk(path)
+            check_in_place(root)
+            self._disk = FileDisk(root)
             if is_open_case(self._disk):
                 raise DirectoryRefused(
                     f"{path}: the state of this server was found wrong (diverged.json), so nothing "
@@ -148,10 +154,10 @@ class Recovery:
         )
 
     def _read(self) -> tuple[Recovered, Restored]:
-        missing = [part for part in _PARTS if not (self.path / part).is_dir()]
+        missing = [part for part in _PARTS if not self._disk.root.is_folder(part)]
         if missing:
             raise DirectoryRefused(f"{self.path} has no {' and no '.join(missing)} in it.")
-        disk = OverlayDisk(self.path)
+        disk = OverlayDisk(self._disk.root)
         stored = WriteAheadLog(disk).read()
         snapshots = SnapshotStore(disk)
         mark, membership = SnapshotMark(0, 0), None
@@ -231,7 +237,7 @@ class Recovery:
 
     def _state(self, restored: Restored) -> Replica:
         replica = Replica()
-        snapshots = SnapshotStore(OverlayDisk(self.path))
+        snapshots = SnapshotStore(OverlayDisk(self._disk.root))
         name = snapshots.newest()
         if name is not None:
             meta, roots = snapshots.read(name)
@@ -245,14 +251,14 @@ class Recovery:
 
     def _swap(self, plan: _Plan) -> None:
         """Put the new files in the place of the old ones; may be done again from any point."""
-        disk, path = self._disk, self.path
+        disk, root = self._disk, self._disk.root
         disk.make_directory(plan.folder)
-        if not (path / plan.folder / _IDENTITY).exists():
-            disk.replace(f"{plan.folder}/{_IDENTITY}", (path / _IDENTITY).read_bytes())
+        if not root.exists(f"{plan.folder}/{_IDENTITY}"):
+            disk.replace(f"{plan.folder}/{_IDENTITY}", disk.read(_IDENTITY))
         for part in _PARTS:
-            if not (path / RECOVERING / part).exists():
+            if not root.exists(f"{RECOVERING}/{part}"):
                 continue
-            if (path / part).exists():
+            if root.exists(part):
                 disk.rename(part, f"{plan.folder}/{part}")
             disk.rename(f"{RECOVERING}/{part}", part)
         identity = replace(
@@ -266,7 +272,7 @@ class Recovery:
         )
         disk.replace(_IDENTITY, identity.encode())
         disk.remove(_PLAN)
-        (path / RECOVERING).rmdir()
+        root.remove_folder(RECOVERING)
 
     def _plan(self) -> _Plan | None:
         try:
@@ -293,5 +299,5 @@ def _empty(disk: FileDisk, directory: str) -> None:
     """Make a directory, or empty it of what an interrupted attempt left there."""
     disk.make_directory(directory)
     for name in disk.names(directory):
-        if (disk.root / directory / name).is_file():
+        if not disk.root.is_folder(f"{directory}/{name}"):
             disk.remove(f"{directory}/{name}")

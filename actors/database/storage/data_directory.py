@@ -36,6 +36,7 @@ from pathlib import Path
 from typing import Any
 
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, IdentityDamaged, ServerRemoved
+from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.storage.disk import FileDisk, make_directories
 
 __all__ = [
@@ -43,6 +44,7 @@ __all__ = [
     "WITNESS_FORMAT_VERSION",
     "DataDirectory",
     "Identity",
+    "check_in_place",
     "lock_holder",
     "removed_text",
 ]
@@ -88,9 +90,9 @@ class Identity:
 class DataDirectory:
     """A locked data directory; use ``DataDirectory.open``."""
 
-    def __init__(self, path: Path, lock: int, identity: Identity, durable: bool = True) -> None:
-        self.path = path
-        self.disk = FileDisk(path, durable=durable)
+    def __init__(self, disk: FileDisk, lock: int, identity: Identity) -> None:
+        self.path = disk.root.path  # for messages; files are reached through ``disk``
+        self.disk = disk
         self._lock = lock
         self._writing = threading.Lock()  # the state machine and the server loop both write
         self.identity = identity
@@ -148,12 +150,13 @@ class DataDirectory:
             make_directories(path)
         except OSError as error:
             raise _unusable(path, error) from error
-        lock = _take_lock(path)
+        root, lock = DataDirectory.open_locked(path)
         try:
             found = DataDirectory.inspect(path, server_id)
+            check_in_place(root)
             if found is not None and found.removed:
                 raise ServerRemoved(removed_text(server_id, path))
-            if (path / "recovering" / "plan.json").exists():
+            if root.exists("recovering/plan.json"):
                 raise DirectoryRefused(
                     f"A recovery of {path} was interrupted. Finish it: rayft recover {path}"
                 )
@@ -164,11 +167,12 @@ class DataDirectory:
                 incarnation=before.incarnation + 1,
                 directory=before.directory or secrets.token_hex(DIRECTORY_DIGITS // 2),
             )
-            directory = DataDirectory(path, lock, identity, durable)
+            directory = DataDirectory(FileDisk(root, durable=durable), lock, identity)
             directory._write()
             directory.disk.replace(_PID, f"{os.getpid()}\n".encode())
         except BaseException:
             os.close(lock)
+            root.close()
             raise
         return directory
 
@@ -210,14 +214,7 @@ class DataDirectory:
         return reason.strip() if noted == str(incarnation) else ""
 
     def bytes_on_disk(self) -> int:
-        total = 0
-        for folder, _, names in os.walk(self.path):
-            for name in names:
-                try:
-                    total += os.stat(os.path.join(folder, name)).st_size
-                except FileNotFoundError:
-                    continue  # removed by a compaction meanwhile
-        return total
+        return self.disk.root.used_bytes()
 
     @staticmethod
     def lock(path: Path) -> int:
@@ -225,7 +222,20 @@ class DataDirectory:
 
         Raises ``DirectoryRefused`` if in use.
         """
-        return _take_lock(path)
+        return DataDirectory.open_locked(path)[1]
+
+    @staticmethod
+    def open_locked(path: Path) -> tuple[OpenDirectory, int]:
+        """Like ``lock``, and also return the very directory that was locked."""
+        try:
+            root = OpenDirectory(path)
+        except OSError as error:
+            raise _unusable(path, error) from error
+        try:
+            return root, _take_lock(root)
+        except DirectoryRefused:
+            root.close()
+            raise
 
     def is_in_place(self) -> bool:
         """Whether the path still leads to this directory, which may have been removed or moved."""
@@ -240,6 +250,7 @@ class DataDirectory:
 
     def close(self) -> None:
         os.close(self._lock)
+        self.disk.root.close()
 
     def _change(self, **fields: Any) -> None:
         with self._writing:
@@ -267,9 +278,16 @@ def _unusable(path: Path, error: OSError) -> DirectoryRefused:
     )
 
 
-def _take_lock(path: Path) -> int:
+def check_in_place(root: OpenDirectory) -> None:
+    """Raise ``DirectoryRefused`` if what was read by the path may be of another directory."""
+    if not root.is_in_place():
+        raise DirectoryRefused(f"{root.path} was moved while it was being opened. Try again.")
+
+
+def _take_lock(root: OpenDirectory) -> int:
+    path = root.path
     try:
-        lock = os.open(path / _LOCK, os.O_RDWR | os.O_CREAT, 0o600)
+        lock = root.descriptor(_LOCK, os.O_RDWR | os.O_CREAT)
     except OSError as error:
         raise _unusable(path, error) from error
     try:

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Protocol
 
 from rayft.actors.base.errors import DiskFailure
+from rayft.actors.base.open_directory import DIRECTORY_MODE, OpenDirectory
 
 __all__ = [
     "AppendFile",
@@ -31,8 +32,6 @@ __all__ = [
 ]
 
 LARGE_MAP_BYTES = 16 * 2**20
-FILE_MODE = 0o600
-DIRECTORY_MODE = 0o700
 
 
 def sync(descriptor: int, *, content_only: bool = False) -> None:
@@ -212,58 +211,57 @@ def release_pages(file: MappedFile) -> None:
 
 
 class FileDisk:
-    """``Disk`` over a real directory, which must exist.
+    """``Disk`` over a real directory, which must exist, and which may be renamed meanwhile.
 
     One that is not ``durable`` skips syncs, for data that nobody opens again.
     """
 
-    def __init__(self, root: Path, *, durable: bool = True) -> None:
+    def __init__(self, root: Path | OpenDirectory, *, durable: bool = True) -> None:
         self._durable = durable
-        self.root = root
-
-    def _path(self, path: str) -> Path:
-        return self.root / path
+        self.root = root if isinstance(root, OpenDirectory) else OpenDirectory(root)
 
     def make_directory(self, path: str) -> None:
-        target = self._path(path)
         try:
-            make_directories(target)
+            if path and not self.root.is_folder(path):
+                self.make_directory(os.path.dirname(path))
+                self.root.make_folder(path)
+                self._sync_name(path)
         except OSError as error:
+            target = self.root.path / path
             raise DiskFailure(f"cannot make the directory {target}: {error}") from error
 
     def names(self, directory: str) -> list[str]:
-        return sorted(os.listdir(self._path(directory)))
+        return self.root.names(directory)
 
     def read(self, path: str, offset: int = 0, size: int = -1) -> bytes:
-        with self._path(path).open("rb") as file:
+        with self.root.open(path) as file:
             file.seek(offset)
             return file.read(size)
 
     def size(self, path: str) -> int:
-        return self._path(path).stat().st_size
+        return self.root.stat(path).st_size
 
     def map(self, path: str) -> MappedFile:
         try:
-            return _Mapping(os.open(self._path(path), os.O_RDONLY))
+            return _Mapping(self.root.descriptor(path, os.O_RDONLY))
         except FileNotFoundError:
             raise
         except OSError as error:
-            raise DiskFailure(f"cannot map {self._path(path)}: {error}") from error
+            raise DiskFailure(f"cannot map {self.root.path / path}: {error}") from error
 
     def append(self, path: str) -> AppendFile:
-        target = self._path(path)
-        created = not target.exists()
+        created = not self.root.exists(path)
         try:
-            descriptor = os.open(target, os.O_WRONLY | os.O_CREAT | os.O_APPEND, FILE_MODE)
+            descriptor = self.root.descriptor(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
         except OSError as error:
-            raise DiskFailure(f"cannot open {target}: {error}") from error
+            raise DiskFailure(f"cannot open {self.root.path / path}: {error}") from error
         if created:
-            self._sync_directory(target.parent)
+            self._sync_name(path)
         return _File(descriptor, os.fstat(descriptor).st_size, self._durable)
 
     def truncate(self, path: str, size: int) -> None:
         try:
-            descriptor = os.open(self._path(path), os.O_WRONLY)
+            descriptor = self.root.descriptor(path, os.O_WRONLY)
             try:
                 os.ftruncate(descriptor, size)
                 sync(descriptor)
@@ -274,18 +272,17 @@ class FileDisk:
 
     def rename(self, source: str, target: str) -> None:
         try:
-            os.rename(self._path(source), self._path(target))
+            self.root.rename(source, target)
         except OSError as error:
             raise DiskFailure(f"rename failed: {error}") from error
-        self._sync_directory(self._path(target).parent)
+        self._sync_name(target)
 
     def remove(self, path: str) -> None:
-        target = self._path(path)
         try:
-            target.unlink(missing_ok=True)
+            self.root.remove(path)
         except OSError as error:
             raise DiskFailure(f"remove failed: {error}") from error
-        self._sync_directory(target.parent)
+        self._sync_name(path)
 
     def replace(self, path: str, data: bytes) -> None:
         temporary = path + ".tmp"
@@ -300,15 +297,20 @@ class FileDisk:
 
     def free_bytes(self) -> int:
         try:
-            found = os.statvfs(self.root)
+            # The log's open file would go on taking writes that nobody can find again.
+            if not (self.root.is_in_place() or self.root.names("")):
+                raise FileNotFoundError(errno.ENOENT, "the directory was removed")
+            return self.root.free_bytes()
         except OSError as error:
-            raise DiskFailure(f"cannot look at the disk of {self.root}: {error}") from error
-        return found.f_bavail * found.f_frsize
+            raise DiskFailure(f"cannot look at the disk of {self.root.path}: {error}") from error
 
-    def _sync_directory(self, directory: Path) -> None:
+    def _sync_name(self, path: str) -> None:
         if not self._durable:
             return
+        folder = os.path.dirname(path)
         try:
-            sync_directory(directory)
+            with self.root.folder(folder) as descriptor:
+                sync(descriptor)
         except OSError as error:
+            directory = self.root.path / folder
             raise DiskFailure(f"cannot sync directory {directory}: {error}") from error

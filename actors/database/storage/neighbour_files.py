@@ -14,20 +14,20 @@ from __future__ import annotations
 import errno
 import hashlib
 import json
-import shutil
+import os
+import re
 import zlib
 from collections.abc import Iterable
 from dataclasses import asdict
 from importlib.metadata import version
-from pathlib import Path
-from typing import Any, Final
+from typing import IO, Any, Final
 
 import numpy as np
 import voyager
 
 from rayft.actors.base import limits
 from rayft.actors.base.logs import log
-from rayft.actors.database.storage.disk import DIRECTORY_MODE, FILE_MODE
+from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.storage.snapshot_file import FileReader, file_pieces
 from rayft.graph.errors import CorruptionError
 from rayft.graph.storage.index.neighbours import SavedNeighbours, Space
@@ -43,27 +43,41 @@ FORMAT_VERSION: Final = 2
 
 _MAGIC: Final = b"RFTNEAR1"
 _PIECE_BYTES: Final = 8 * 2**20
+_FOLDER: Final = "neighbours"
+_FILE: Final = re.compile(r"([0-9a-f]{16}-\d+)\.(graph|vectors|new|tmp)")
 
 
 class NeighbourFiles:
     """The files with one server's saved HNSW graphs."""
 
-    def __init__(self, directory: Path) -> None:
-        self._directory = directory
+    def __init__(self, root: OpenDirectory, number: int = 0) -> None:
+        self._root = root
+        self._folder = f"{_FOLDER}/{number}" if number else _FOLDER
 
     def of(self, number: int) -> NeighbourFiles:
         """The files of the database with that number. Those of the first one are at the top."""
-        return NeighbourFiles(self._directory / str(number)) if number else self
+        return type(self)(self._root, number)
 
     def numbers(self) -> set[int]:
         """The numbers of the databases that may have files."""
-        return {0, *(int(path.name) for path in self._directory.glob("*") if path.name.isdecimal())}
+        return {0, *(int(name) for name in self._names() if name.isdecimal())}
+
+    def _names(self) -> list[str]:
+        try:
+            return self._root.names(self._folder)
+        except OSError:
+            return []
+
+    def _graphs(self) -> list[str]:
+        """The names of the saved graphs' files, without their endings."""
+        files = filter(None, map(_FILE.fullmatch, self._names()))
+        return [file[1] for file in files if file[2] == "vectors"]
 
     def due(self, indexes: Iterable[VectorIndex]) -> bool:
         """Whether an HNSW graph needs saving, or a file is no longer needed."""
         spaces = {name: space for index in indexes for name, space in _spaces(index)}
         return any(space.worth_saving for space in spaces.values()) or any(
-            path.stem not in spaces for path in self._directory.glob("*.vectors")
+            name not in spaces for name in self._graphs()
         )
 
     def saved(self, number: int) -> Saved:
@@ -73,73 +87,84 @@ class NeighbourFiles:
     def load(self, info: IndexInfo) -> dict[int, SavedNeighbours]:
         """The graphs that were saved for an index, by the length of their vectors."""
         found: dict[int, SavedNeighbours] = {}
-        for path in self._directory.glob(f"{_stem(info)}-*.vectors"):
+        for name in self._graphs():
+            if not name.startswith(_stem(info)):
+                continue
             try:
-                length, saved = self._read(path, info)
+                length, saved = self._read(f"{self._folder}/{name}", info)
             except (CorruptionError, OSError, ValueError, KeyError, RuntimeError) as error:
                 log.warning("a saved graph is built anew", index=info.name, reason=str(error))
                 continue
             found[length] = saved
         return found
 
-    def _read(self, path: Path, info: IndexInfo) -> tuple[int, SavedNeighbours]:
-        with path.open("rb") as file:
+    def _read(self, path: str, info: IndexInfo) -> tuple[int, SavedNeighbours]:
+        with self._root.open(f"{path}.vectors") as file:
 
             def read(offset: int, size: int) -> bytes:
                 file.seek(offset)
                 return file.read(size)
 
-            reader = FileReader(read, path.stat().st_size, _MAGIC)
+            reader = FileReader(read, os.fstat(file.fileno()).st_size, _MAGIC)
             head = reader.head()
             if head["about"] != _about(info):
                 raise ValueError("it belongs to another index, format or version of Voyager")
             data = b"".join(reader.stream())
         owners, marks, digests = np.frombuffer(data, np.int64).reshape(3, head["count"]).copy()
-        graph = path.with_suffix(".graph")
-        if (graph.stat().st_size, _checksum(graph)) != (head["bytes"], head["checksum"]):
+        graph = f"{path}.graph"
+        if self._size_and_checksum(graph) != (head["bytes"], head["checksum"]):
             raise ValueError("its checksum is wrong")
-        loaded = voyager.Index.load(str(graph))
+        with self._root.open(graph) as file:
+            loaded = voyager.Index.load(_for_voyager(file))
         if len(owners) != loaded.num_elements:
             raise ValueError("its vectors are not those of its graph")
         return head["length"], SavedNeighbours(loaded, owners, marks, digests, head["scale"])
 
     def save(self, indexes: Iterable[VectorIndex]) -> None:
         """Save the graphs that have grown, and remove those that no index has any more."""
-        self._directory.parent.mkdir(mode=DIRECTORY_MODE, exist_ok=True)
-        self._directory.mkdir(mode=DIRECTORY_MODE, exist_ok=True)
+        self._root.make_folder(_FOLDER)
+        self._root.make_folder(self._folder)
         kept: set[str] = set()
         for index in indexes:
             for name, space in _spaces(index):
                 kept.add(name)
                 if space.worth_saving:
-                    free = shutil.disk_usage(self._directory).free
+                    free = self._root.free_bytes()
                     if free < index.memory_bytes + limits.DISK_FREE_BYTES_MIN:
                         raise OSError(errno.ENOSPC, "the disk has no room for it")
-                    self._write(self._directory / name, index.info, space)
-        for path in self._directory.iterdir():
-            if path.stem not in kept and path.is_file():
-                path.unlink()
-        if self._directory.name.isdecimal() and not any(self._directory.iterdir()):
-            self._directory.rmdir()
+                    self._write(f"{self._folder}/{name}", index.info, space)
+        for name in self._root.names(self._folder):
+            if (file := _FILE.fullmatch(name)) and file[1] not in kept:
+                self._root.remove(f"{self._folder}/{name}")
+        if self._folder != _FOLDER and not self._names():
+            self._root.remove_folder(self._folder)
 
-    def _write(self, path: Path, info: IndexInfo, space: Space) -> None:
-        new_graph, new_vectors = path.with_suffix(".new"), path.with_suffix(".tmp")
-        saved = space.save(str(new_graph))
+    def _write(self, path: str, info: IndexInfo, space: Space) -> None:
+        new_graph, new_vectors = f"{path}.new", f"{path}.tmp"
+        with self._root.open(new_graph, "wb") as file:
+            saved = space.save(_for_voyager(file))
+        size, checksum = self._size_and_checksum(new_graph)
         head = {
             "about": _about(info),
             "length": space.length,
             "count": len(saved.owners),
             "scale": saved.scale,
-            "bytes": new_graph.stat().st_size,
-            "checksum": _checksum(new_graph),
+            "bytes": size,
+            "checksum": checksum,
         }
         parts = [saved.owners.tobytes(), saved.marks.tobytes(), saved.digests.tobytes()]
-        with new_vectors.open("wb") as file:
+        with self._root.open(new_vectors, "wb") as file:
             file.writelines(file_pieces(_MAGIC, head, parts))
-        for new, suffix in ((new_graph, ".graph"), (new_vectors, ".vectors")):
-            new.chmod(FILE_MODE)
-            new.replace(path.with_suffix(suffix))
+        self._root.rename(new_graph, f"{path}.graph")
+        self._root.rename(new_vectors, f"{path}.vectors")
         log.info("graph of neighbours saved", index=info.name, vectors=len(saved.owners))
+
+    def _size_and_checksum(self, path: str) -> tuple[int, int]:
+        checksum = 0
+        with self._root.open(path) as file:
+            while piece := file.read(_PIECE_BYTES):
+                checksum = zlib.crc32(piece, checksum)
+            return file.tell(), checksum
 
 
 def _spaces(index: VectorIndex) -> list[tuple[str, Space]]:
@@ -158,9 +183,7 @@ def _about(info: IndexInfo) -> Any:
     return json.loads(json.dumps(about))
 
 
-def _checksum(path: Path) -> int:
-    found = 0
-    with path.open("rb") as file:
-        while piece := file.read(_PIECE_BYTES):
-            found = zlib.crc32(piece, found)
-    return found
+def _for_voyager(file: IO[bytes]) -> Any:
+    """An open file by a path if the system has one: only then does Voyager release the GIL."""
+    path = f"/dev/fd/{file.fileno()}"
+    return path if os.path.exists(path) else file

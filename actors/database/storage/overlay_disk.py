@@ -7,6 +7,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
+from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.storage.disk import AppendFile, FileDisk, MappedFile
 
 __all__ = ["OverlayDisk"]
@@ -48,7 +49,7 @@ class _MemoryFile:
 class OverlayDisk(FileDisk):
     """A disk that reads the real files, and keeps all changes in memory."""
 
-    def __init__(self, root: Path) -> None:
+    def __init__(self, root: Path | OpenDirectory) -> None:
         super().__init__(root, durable=False)
         self._changed: dict[str, _MemoryFile | None] = {}  # None: removed
 
@@ -60,7 +61,7 @@ class OverlayDisk(FileDisk):
 
     def _copy(self, path: str) -> _MemoryFile:
         if (found := self._changed.get(path)) is None:
-            exists = path not in self._changed and self._path(path).exists()
+            exists = path not in self._changed and self.root.exists(path)
             found = self._changed[path] = _MemoryFile([super().read(path)] if exists else [])
         return found
 
@@ -68,7 +69,7 @@ class OverlayDisk(FileDisk):
         pass
 
     def names(self, directory: str) -> list[str]:
-        names = set(super().names(directory) if self._path(directory).is_dir() else ())
+        names = set(super().names(directory) if self.root.is_folder(directory) else ())
         for path, file in list(self._changed.items()):
             folder, name = os.path.split(path)
             if folder == directory:

@@ -9,12 +9,14 @@ from __future__ import annotations
 import fcntl
 import os
 from collections.abc import Iterable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
 from rayft.actors.base.errors import DirectoryRefused
+from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.rpc import requests
-from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.database.storage.data_directory import DataDirectory, Identity, check_in_place
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.actors.database.storage.overlay_disk import OverlayDisk
 from rayft.graph.storage.index.vectors import VectorIndex
@@ -63,22 +65,30 @@ def open_read_only(path: Path, server_id: int) -> DataDirectory:
 
     Raises ``DirectoryRefused``. If a writer has the directory, its cause is a ``BlockingIOError``.
     """
+    _identity(path, server_id)  # for its errors; it may change until the directory is locked
+    with ExitStack() as cleanup:
+        try:
+            root = OpenDirectory(path)
+            cleanup.callback(root.close)
+            # A copy of a directory may lack the file of the lock.
+            lock = root.descriptor(_LOCK if root.exists(_LOCK) else "", os.O_RDONLY)
+            cleanup.callback(os.close, lock)
+            fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except OSError as error:
+            raise DirectoryRefused(f"{path} cannot be read: {error.strerror}.") from error
+        identity = _identity(path, server_id)
+        check_in_place(root)
+        cleanup.pop_all()
+    return _ReadOnlyDirectory(OverlayDisk(root), lock, identity)
+
+
+def _identity(path: Path, server_id: int) -> Identity:
     identity = DataDirectory.inspect(path, server_id)
     if identity is None:
         raise DirectoryRefused(
             f"{path.parent} holds no database. Check the path, or leave read_only out to make one."
         )
-    lock = None
-    try:  # a copy of a directory may lack the file of the lock
-        lock = os.open(path / _LOCK if (path / _LOCK).exists() else path, os.O_RDONLY)
-        fcntl.flock(lock, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except OSError as error:
-        if lock is not None:
-            os.close(lock)
-        raise DirectoryRefused(f"{path} cannot be read: {error.strerror}.") from error
-    directory = _ReadOnlyDirectory(path, lock, identity)
-    directory.disk = OverlayDisk(path)
-    return directory
+    return identity
 
 
 def has_readers(path: Path) -> bool:
@@ -101,9 +111,6 @@ class _ReadOnlyDirectory(DataDirectory):
 
 class ReadOnlyNeighbours(NeighbourFiles):
     """Loads the saved graphs of vector indexes, and saves none."""
-
-    def of(self, number: int) -> NeighbourFiles:
-        return ReadOnlyNeighbours(super().of(number)._directory)
 
     def due(self, indexes: Iterable[VectorIndex]) -> bool:
         return False

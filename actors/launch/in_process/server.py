@@ -105,9 +105,7 @@ class InProcessServer:
             pause=time.sleep,
             process_memory=MeasuredMemory(),
             log_query=query_log.append,
-            neighbours=(ReadOnlyNeighbours if read_only else NeighbourFiles)(
-                directory.path / "neighbours"
-            ),
+            neighbours=(ReadOnlyNeighbours if read_only else NeighbourFiles)(directory.disk.root),
             core={"alone": True},
         )
         settings = _settings(directory, queries, read_only)

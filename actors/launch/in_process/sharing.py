@@ -22,8 +22,9 @@ from typing import Any
 import msgspec
 
 from rayft.actors.base.errors import DirectoryRefused, RayftError
+from rayft.actors.base.open_directory import FILE_MODE
 from rayft.actors.database.rpc.local_sockets import is_private
-from rayft.actors.database.storage.disk import FILE_MODE, make_directories
+from rayft.actors.database.storage.disk import make_directories
 
 __all__ = ["Announcement", "ServedElsewhere", "Sharing", "announcement", "is_served", "was_shared"]
 

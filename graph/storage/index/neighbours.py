@@ -33,7 +33,7 @@ import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import chain
-from typing import Any, Final, NamedTuple
+from typing import Any, BinaryIO, Final, NamedTuple
 
 import numpy as np
 import numpy.typing as npt
@@ -301,10 +301,10 @@ class Space:
         grown = self._entered - self._saved
         return grown > self._saved * (_SAVED_PART if self.settled.is_set() else 1)
 
-    def save(self, path: str) -> SavedNeighbours:
+    def save(self, file: str | BinaryIO) -> SavedNeighbours:
         """Write the HNSW graph to a file, and return its description. Searches go on meanwhile."""
         with self._changing:
-            self._graph.save(path)
+            self._graph.save(file)
             self._saved = self._entered
             owners, marks = self._owners[self._nodes.places], self._marks[self._nodes.places]
             return SavedNeighbours(self._graph, owners, marks, self._nodes.digests(), self._scale)

@@ -245,9 +245,12 @@ def test_every_write_of_the_log_may_be_the_one_that_fails() -> None:
 
 
 def test_free_bytes_of_a_real_disk(tmp_path: Any) -> None:
-    assert FileDisk(tmp_path).free_bytes() > 0
+    (tmp_path / "data").mkdir()
+    disk = FileDisk(tmp_path / "data")
+    assert disk.free_bytes() > 0
+    (tmp_path / "data").rmdir()
     with pytest.raises(DiskFailure, match="cannot look at the disk"):
-        FileDisk(tmp_path / "missing").free_bytes()
+        disk.free_bytes()
 
 
 # --- A disk that stalls ---------------------------------------------------------------------------

@@ -143,13 +143,15 @@ def test_what_cannot_be_done_at_all_is_told(tmp_path: Path) -> None:
 def test_every_new_name_is_made_durable(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A file whose directory entry was not synced is not there after a power cut."""
     disk = FileDisk(tmp_path)
-    synced: list[Path] = []
-    monkeypatch.setattr("rayft.actors.database.storage.disk.sync_directory", synced.append)
+    synced: list[int] = []
+    monkeypatch.setattr(
+        "rayft.actors.database.storage.disk.sync", lambda one: synced.append(os.fstat(one).st_ino)
+    )
     disk.make_directory("d")
     disk.append("d/f").close()
     disk.rename("d/f", "d/g")
     disk.remove("d/g")
-    assert synced == [tmp_path, tmp_path / "d", tmp_path / "d", tmp_path / "d"]
+    assert synced == [(tmp_path / name).stat().st_ino for name in ("", "d", "d", "d")]
     disk.append("f").close()
     del synced[:]
     disk.append("f").close()

@@ -11,6 +11,7 @@ import pytest
 from little_cluster import LittleCluster
 from neo4j.time import DateTime
 
+from rayft.actors.base.open_directory import OpenDirectory
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.storage.neighbour_files import NeighbourFiles
 from rayft.graph.engine import Engine, QueryLimits, Transaction
@@ -52,7 +53,7 @@ def test_a_restart_resumes_with_what_was_saved(data: Any, tmp_path: Path, monkey
     write = "UNWIND range(0, size($v) - 1) AS id CREATE (:A {id: id, e: $v[id]})"
     root = run(root, write, v=data.tolist())
     index_of(root).settle(60)
-    files = NeighbourFiles(tmp_path / "neighbours")
+    files = NeighbourFiles(OpenDirectory(tmp_path))
     assert files.due([index_of(root)])
     files.save([index_of(root)])
     assert not files.due([index_of(root)])
@@ -105,7 +106,9 @@ def test_a_server_saves_them_and_finds_them_at_its_next_start(
     cluster = LittleCluster(1)
     server = cluster.servers[1]
     server.die()
-    server.neighbours = NeighbourFiles(tmp_path / "neighbours")
+    (live := tmp_path / "live").mkdir()
+    server.neighbours = NeighbourFiles(OpenDirectory(live))
+    live.rename(tmp_path / "old")
     server.start()
     for text in (
         "CREATE VECTOR INDEX i FOR (n:A) ON n.e",
@@ -121,3 +124,4 @@ def test_a_server_saves_them_and_finds_them_at_its_next_start(
     monkeypatch.setattr(neighbours.Space, "enter_block", lambda space: False)
     server.start()
     assert index_of(server.view()).spaces[3]._entered == nodes
+    assert not live.exists()

@@ -1,0 +1,119 @@
+"""A directory that is reached through its descriptor.
+
+People rename directories while they are in use, such as to deploy a rebuilt graph. The path then
+leads to another database. The calls of the ``openat`` family, which Linux and macOS both have,
+still lead to the directory that was opened.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+import weakref
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+from typing import IO
+
+__all__ = ["DIRECTORY_MODE", "FILE_MODE", "OpenDirectory"]
+
+FILE_MODE = 0o600
+DIRECTORY_MODE = 0o700
+
+
+class OpenDirectory:
+    """The directory that was at ``path``. Names are relative to it; methods raise ``OSError``."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self._descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+        self._close = weakref.finalize(self, os.close, self._descriptor)
+        self._close.atexit = False  # exit handlers still write
+
+    def close(self) -> None:
+        self._descriptor = -1  # the system gives the number to another file
+        self._close()
+
+    def inode(self) -> tuple[int, int]:
+        """The numbers of the device and the inode, which identify the directory on this host."""
+        status = os.fstat(self._descriptor)
+        return status.st_dev, status.st_ino
+
+    def is_in_place(self) -> bool:
+        """Whether ``path`` still leads to this directory."""
+        try:
+            return os.path.samestat(os.fstat(self._descriptor), self.path.stat())
+        except (FileNotFoundError, NotADirectoryError):
+            return False
+
+    def descriptor(self, name: str, flags: int, mode: int = FILE_MODE) -> int:
+        """Open a file as ``os.open`` does."""
+        try:
+            return os.open(name or ".", flags, mode, dir_fd=self._descriptor)
+        except OSError as error:
+            raise OSError(error.errno, error.strerror, str(self.path / name)) from None
+
+    def open(self, name: str, mode: str = "rb") -> IO[bytes]:
+        """Open a file in a binary mode."""
+        return open(name, mode, opener=self.descriptor)
+
+    @contextmanager
+    def folder(self, name: str) -> Iterator[int]:
+        """Provide a descriptor of a folder. Threads cannot share one, because it has a position."""
+        descriptor = self.descriptor(name, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            yield descriptor
+        finally:
+            os.close(descriptor)
+
+    def names(self, folder: str) -> list[str]:
+        with self.folder(folder) as descriptor:
+            return sorted(os.listdir(descriptor))
+
+    def stat(self, name: str) -> os.stat_result:
+        return os.stat(name or ".", dir_fd=self._descriptor)
+
+    def exists(self, name: str) -> bool:
+        return bool(self._mode(name))
+
+    def is_folder(self, name: str) -> bool:
+        return stat.S_ISDIR(self._mode(name))
+
+    def _mode(self, name: str) -> int:
+        try:
+            return self.stat(name).st_mode
+        except (FileNotFoundError, NotADirectoryError):
+            return 0
+
+    def make_folder(self, name: str) -> None:
+        """Make a folder, unless it exists."""
+        try:
+            os.mkdir(name, DIRECTORY_MODE, dir_fd=self._descriptor)
+        except FileExistsError:
+            if not self.is_folder(name):
+                raise
+
+    def rename(self, source: str, target: str) -> None:
+        os.rename(source, target, src_dir_fd=self._descriptor, dst_dir_fd=self._descriptor)
+
+    def remove(self, name: str) -> None:
+        """Remove a file, if it exists."""
+        with suppress(FileNotFoundError):
+            os.unlink(name, dir_fd=self._descriptor)
+
+    def remove_folder(self, name: str) -> None:
+        """Remove an empty folder."""
+        os.rmdir(name, dir_fd=self._descriptor)
+
+    def free_bytes(self) -> int:
+        found = os.statvfs(self._descriptor)
+        return found.f_bavail * found.f_frsize
+
+    def used_bytes(self) -> int:
+        """The sum of the sizes of all files in the directory and below it."""
+        total = 0
+        for _, _, names, folder in os.fwalk(dir_fd=self._descriptor):
+            for name in names:
+                with suppress(FileNotFoundError):  # removed meanwhile
+                    total += os.stat(name, dir_fd=folder).st_size
+        return total
