@@ -315,6 +315,8 @@ def test_the_page_says_who_leads_after_its_server_was_killed(cluster: Cluster) -
             cluster.kill(leader)
             successor = eventually(lambda: {cluster.leader()} - {0, leader}, "an election").pop()
         page.get_by_text(f"3 of 3 servers are up. Server {successor} leads.").wait_for()
+        for event in (f"{leader} stopped", f"{successor} was elected", f"{leader} has restarted"):
+            page.get_by_text(f"Server {event}").first.wait_for()
 
 
 # The command, with so many batches that there is time to kill something between them.

@@ -278,6 +278,10 @@ class Gateway:
         """The metadata of each client's newest transaction, by connection number."""
         return metadata_of(self._router.clients)
 
+    def recent_events(self) -> list[tuple[float, str, int, int]]:
+        """The elections, losses and restarts that this gateway has seen."""
+        return self._router.view.recent_events()
+
     def connections(self) -> list[dict[str, Any]]:
         """What ``dbms.listConnections`` shows of this gateway's clients."""
         return connections_of(self._router.clients)

@@ -98,6 +98,11 @@ class GatewayActor:
         return self._gateway.metadata()
 
     @ray.method(concurrency_group="control")
+    def recent_events(self) -> list[tuple[float, str, int, int]]:
+        """What this gateway knows for ``rayft.cluster.events``."""
+        return self._gateway.recent_events()
+
+    @ray.method(concurrency_group="control")
     def connections(self) -> list[dict[str, Any]]:
         """The rows of ``dbms.listConnections`` for this gateway's clients."""
         return self._gateway.connections()

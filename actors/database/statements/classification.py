@@ -134,7 +134,7 @@ def runs_on_system(text: str) -> bool:
     return (
         bool(start.command)
         or start.words[:1] == ("SHOW",)
-        or start.procedure.startswith("dbms.")
+        or start.procedure.startswith(("dbms.", "rayft.cluster."))
         or start.procedure in ("db.ping", "mg.procedures")
     )
 

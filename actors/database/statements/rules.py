@@ -163,6 +163,7 @@ PROCEDURE_RULES: Final[Mapping[str, Rule]] = {
     "gds.listprogress": Rule(ExecutedBy.ALL_SERVERS, Right.READ),
     "tx.getmetadata": _FOR_EVERYBODY,
     "tx.setmetadata": _FOR_EVERYBODY,
+    "rayft.cluster.events": Rule(ExecutedBy.GATEWAY, Right.READ),
     "rayft.follow.begin": replace(_ALONE, event="BEGIN FOLLOWING"),
     "rayft.follow.apply": replace(_ALONE, audited=False),
     "rayft.follow.end": replace(_ALONE, event="TAKE OVER"),

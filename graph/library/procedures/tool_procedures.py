@@ -395,6 +395,13 @@ _ALL = (
         + _text("serverAddress", "clientAddress"),
         "The user's connections to all servers; for administrators, those of all users.",
     ),
+    of_gateways(
+        "rayft.cluster.events",
+        (),
+        _text("time", "event")
+        + tuple((name, "integer") for name in ("server", "term", "observer")),
+        "The recent elections, losses and restarts of servers.",
+    ),
     of_gateways("dbms.killConnection", _text("id"), _KILLED, "Closes a connection."),
     of_gateways(
         "dbms.killConnections", (("ids", "list of string"),), _KILLED, "Closes connections."

@@ -6,6 +6,7 @@ path of a query.
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
 
@@ -13,7 +14,10 @@ from rayft.actors.base import limits
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.raft.ready import Role
 
-__all__ = ["ClusterView", "Server"]
+__all__ = ["EVENTS_MAX", "ClusterView", "Server"]
+
+# A server that keeps failing must not fill the memory with its history.
+EVENTS_MAX = 100
 
 
 @dataclass(slots=True, eq=False)
@@ -54,6 +58,9 @@ class ClusterView:
         self._term_leader = 0  # the server that leads in ``term``, or led
         self._lost_leader: Introduction | None = None  # out of reach when it was last heard of
         self.lost_at: dict[int, float] = {}  # when each lost server was last heard of
+        # The time, the kind, the server and the term of each recent event.
+        self._events: deque[tuple[float, str, int, int]] = deque(maxlen=EVENTS_MAX)
+        self._lost_incarnations: dict[int, int] = {}  # by server id
         self._home_leads = False  # according to the home server's own announcement
         self._deposed_at: float | None = (
             None  # when ``home`` stepped down, if no leader is in reach
@@ -79,6 +86,9 @@ class ClusterView:
                 return False
             self.lose(known.introduction)
         self.servers[newcomer.server_id] = Server(newcomer)
+        if (lost := self._lost_incarnations.pop(newcomer.server_id, None)) is not None:
+            is_same = lost == newcomer.incarnation
+            self._record("reconnected" if is_same else "restarted", newcomer.server_id, self.term)
         if newcomer.server_id == self.home:
             for other in filter(self._is_foreign, self.introductions()):
                 self.lose(other)
@@ -107,9 +117,14 @@ class ClusterView:
             return
         del self.servers[gone.server_id]
         self.lost_at[gone.server_id] = self.clock()
+        self._lost_incarnations[gone.server_id] = gone.incarnation
+        self._record("lost", gone.server_id, self.term)
         if self.leader == gone.server_id:
             self._lost_leader = gone
             self.forget_leader()
+
+    def _record(self, kind: str, server_id: int, term: int) -> None:
+        self._events.append((self.clock(), kind, server_id, term))
 
     def forget_leader(self) -> None:
         """Record that no leader is known."""
@@ -126,6 +141,8 @@ class ClusterView:
         """
         if leader:
             if term >= self.term and term > self.vacant_term:
+                if term > self.term:  # the first leader may have been elected long ago
+                    self._record("elected" if self.term else "leading", leader, term)
                 self.term, self.leader, self._term_leader = term, leader, leader
         elif server_id == self._term_leader and (
             term > self.term or (term == self.term and role != Role.CANDIDATE)
@@ -170,6 +187,11 @@ class ClusterView:
     def gateways(self) -> dict[int, Introduction]:
         """One living gateway process for each server id."""
         return {server: one for (server, _), one in self.gateway_processes.items()}
+
+    def recent_events(self) -> list[tuple[float, str, int, int]]:
+        """Each event's age in seconds, kind, server and term, the oldest first. Thread-safe."""
+        events, now = self._events.copy(), self.clock()
+        return [(now - at, kind, server, term) for at, kind, server, term in events]
 
     def introductions(self) -> list[Introduction]:
         """The introductions of the servers that are alive."""

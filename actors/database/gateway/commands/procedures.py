@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from rayft.actors.database.gateway.commands import connections
 from rayft.actors.database.gateway.commands.clients import call_actor, client_addresses
+from rayft.actors.database.gateway.commands.cluster_events import cluster_events
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.current_database import resolved
 from rayft.actors.database.gateway.commands.databases import change_log
@@ -223,6 +224,9 @@ PROCEDURES: Final[Mapping[str, _Procedure]] = {
     ),
     "tx.getmetadata": _Procedure(_get_metadata, {}, ("metadata",)),
     "tx.setmetadata": _Procedure(_set_metadata, {"data": "map"}, ()),
+    "rayft.cluster.events": _Procedure(
+        cluster_events, {}, ("time", "event", "server", "term", "observer")
+    ),
     "rayft.follow.begin": _Procedure(_follow_begin, {"source": "string", "replace": "boolean"}, ()),
     "rayft.follow.apply": _Procedure(_follow_apply, {"from": "string", "records": "list"}, ()),
     "rayft.follow.end": _Procedure(_follow_end, {}, ()),

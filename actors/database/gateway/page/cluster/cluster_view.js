@@ -7,10 +7,18 @@ import { button, fill, h } from "../common/dom.js";
 import { tableCard } from "../common/table.js";
 
 const SECONDS = 3;
+const EVENTS = {
+  leading: "was the leader when this list began",
+  elected: "was elected leader",
+  lost: "stopped, or was out of reach",
+  restarted: "has restarted",
+  reconnected: "is in reach again",
+};
 
 export class ClusterView {
   #timer = 0;
   #sorting = {}; // of the running queries
+  #eventSorting = {};
   #queries = null; // how many this server had answered, and when
 
   /** `tell(error)` hears of failures, and null when they are over. */
@@ -21,6 +29,7 @@ export class ClusterView {
     this.refusal = h("p", { class: "card refusal", role: "alert", hidden: true });
     this.unknown = h("p", { class: "faint", hidden: true });
     this.transactions = h("div");
+    this.events = h("div");
     this.element = h(
       "div",
       { class: "view cluster" },
@@ -29,6 +38,7 @@ export class ClusterView {
       this.servers,
       this.unknown,
       this.transactions,
+      this.events,
     );
   }
 
@@ -44,10 +54,11 @@ export class ClusterView {
   }
 
   async refresh() {
-    const [servers, storage, transactions, rate] = await Promise.all([
+    const [servers, storage, transactions, events, rate] = await Promise.all([
       listServers(),
       ask("SHOW STORAGE INFO").catch((error) => error),
       ask("SHOW TRANSACTIONS", {}, ON_SYSTEM).catch((error) => error),
+      ask("CALL rayft.cluster.events()", {}, ON_SYSTEM).catch((error) => error),
       this.#rate(),
     ]);
     const hasFacts = !(storage instanceof Error);
@@ -71,6 +82,7 @@ export class ClusterView {
     this.summary.textContent = `${up} of ${servers.length} servers are up. ${state} ${rate}`;
     this.servers.replaceChildren(...servers.map((server) => card(server, facts)));
     this.#list(transactions);
+    fill(this.events, eventCard(events, this.#eventSorting));
   }
 
   async #rate() {
@@ -123,6 +135,22 @@ export class ClusterView {
     await ask("TERMINATE TRANSACTIONS $id", { id }, ON_SYSTEM).catch(this.tell);
     await this.refresh();
   }
+}
+
+function eventCard(events, sorting) {
+  if (events instanceof Error) {
+    return h("p", { class: "faint" }, `Elections and restarts are not shown. ${events.message}`);
+  }
+  const rows = events.map(({ time, event, server, term }) => [
+    h(
+      "span",
+      { class: event === "lost" && "warning" },
+      `Server ${server} ${EVENTS[event] ?? event}`,
+    ),
+    term,
+    { number: Date.parse(time), text: new Date(time).toLocaleString() },
+  ]);
+  return tableCard("Elections and restarts", ["Event", "Term", "Time"], rows, sorting);
 }
 
 /** What the leader says of the servers; without one, or the right to ask, what this gateway knows. */

@@ -107,6 +107,7 @@ EXAMPLES = [
     "CALL dbms.cluster.routing.getRoutingTable({})",
     "CALL dbms.showCurrentUser()",
     "CALL dbms.listConnections()",
+    "CALL rayft.cluster.events()",
     "CALL gds.listProgress()",
     "CALL dbms.killConnection('bolt-0')",
     "CALL dbms.killConnections([])",
