@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from rayft.graph.cypher.functions.aggregates import ListsState
+from rayft.graph.cypher.functions.aggregates_lists import ListsState
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState
 from rayft.graph.cypher.functions.libraries import Libraries
 from rayft.graph.cypher.runtime.evaluation import Budget
@@ -16,7 +16,7 @@ from rayft.graph.library.apoc.aggregation import AGGREGATION
 from rayft.graph.library.apoc.registry import NAMESPACES
 from rayft.graph.library.apoc.support.definition import Collected
 from rayft.graph.library.memgraph.functions import FUNCTIONS
-from rayft.graph.values.references import boxed, tighten
+from rayft.graph.values.references import boxed, objects, tighten
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["LIBRARIES"]
@@ -36,12 +36,11 @@ class CollectedAggregate(Aggregate):
     ) -> None:
         assert isinstance(state, ListsState)
         rows = zip(*[boxed(vector) for vector in arguments], strict=True)
-        state.extend(groups, group_count, [self.function.complete(row) for row in rows])
+        state.extend(groups, objects([self.function.complete(row) for row in rows]))
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, ListsState)
-        state.lists.extend([] for _ in range(group_count - len(state.lists)))
-        return tighten([self.function.value(rows) for rows in state.lists])
+        return tighten([self.function.value(rows) for rows in boxed(state.lists(group_count))])
 
 
 def _aggregate(name: str, distinct: bool) -> Aggregate:

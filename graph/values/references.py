@@ -27,11 +27,13 @@ __all__ = [
     "RelationshipRef",
     "Work",
     "boxed",
+    "concat_values",
     "materialise",
     "materialise_column",
     "objects",
     "plain_texts",
     "tighten",
+    "tightened",
 ]
 
 # Nesting of lists and maps that values may have: readers of Bolt recurse, and so do we.
@@ -219,6 +221,31 @@ def tighten(values: Sequence[Any]) -> Vector:
         return Vector(kind, np.array(filled, dtype=dtype), valid)
     except OverflowError:
         raise CypherArgumentError("An integer does not fit 64 bits: use a Float.") from None
+
+
+def tightened(vector: Vector) -> Vector:
+    """A vector in its tightest kind. A part of a column of mixed values may be of one type."""
+    if type(vector) is Vector and vector.kind is Kind.OBJECT:
+        return tighten(vector.data.tolist())
+    return vector
+
+
+def concat_values(vectors: Sequence[Vector]) -> Vector:
+    """Vectors end to end, of whatever kinds: ids are wrapped where kinds are mixed."""
+    if not vectors:
+        return Vector.nulls(Kind.OBJECT, 0)
+    if len({(type(vector), vector.kind) for vector in vectors}) == 1:
+        return Vector.concat(vectors)
+    # A vector of nothing but nulls takes the form of the others.
+    filled = [None if v.null_mask().all() else tightened(v) for v in vectors]
+    model = max(filter(None, filled), key=len, default=Vector.nulls(Kind.OBJECT, 1))
+    vectors = [
+        own or model.take(np.zeros(len(v), np.int64)).with_nulls(np.zeros(len(v), np.bool_))
+        for own, v in zip(filled, vectors, strict=True)
+    ]
+    if all(vector.kind is model.kind for vector in vectors):
+        return Vector.concat(vectors)
+    return Vector.concat([objects(boxed(vector)) for vector in vectors])
 
 
 # ----------------------------------------------------------------------------- leaving the engine

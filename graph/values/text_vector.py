@@ -101,6 +101,9 @@ class TextVector(Vector):
     def slice(self, start: int, stop: int) -> TextVector:
         return self.take(np.s_[start:stop])
 
+    def with_nulls(self, valid: BoolArray) -> TextVector:
+        return TextVector(self.codes * valid, self.dictionary)
+
     def _concat(self, vectors: Sequence[Vector]) -> Vector:
         own = self.dictionary
         codes = [v.codes for v in vectors if isinstance(v, TextVector) and v.dictionary == own]

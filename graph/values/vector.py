@@ -18,6 +18,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import IntEnum
+from itertools import repeat
+from operator import is_
 from typing import Any
 
 import numpy as np
@@ -29,6 +31,7 @@ __all__ = [
     "Chunk",
     "IntArray",
     "Kind",
+    "ObjectArray",
     "Vector",
 ]
 
@@ -40,6 +43,7 @@ _OBJECTS_AT_ONCE = 65_536
 
 IntArray = npt.NDArray[np.int64]
 BoolArray = npt.NDArray[np.bool_]
+ObjectArray = npt.NDArray[Any]
 
 
 class Kind(IntEnum):
@@ -88,6 +92,8 @@ class Vector:
         if self.kind >= Kind.STRING:
             if not len(self.data):
                 return _EMPTY_BOOL
+            if self.kind is Kind.OBJECT:  # ``==`` would call a method of each reference and date
+                return np.fromiter(map(is_, self.data, repeat(None)), np.bool_, len(self.data))
             mask: BoolArray = (self.data == None).astype(np.bool_)  # noqa: E711
             return mask
         if self.valid is None:
@@ -102,6 +108,18 @@ class Vector:
     def slice(self, start: int, stop: int) -> Vector:
         valid = None if self.valid is None else self.valid[start:stop]
         return Vector(self.kind, self.data[start:stop], valid)
+
+    def with_nulls(self, valid: BoolArray) -> Vector:
+        """This vector with nulls also where ``valid`` is false."""
+        if self.typed:
+            return Vector(self.kind, self.data, valid if self.valid is None else self.valid & valid)
+        data = self.data.copy()
+        data[~valid] = None
+        return Vector(self.kind, data)
+
+    def adopted(self, other: Vector) -> Vector | None:
+        """The values of an OBJECT vector in the form of this one; None if they do not fit it."""
+        return None
 
     def to_list(self) -> list[Any]:
         """Python values; ids for NODE and RELATIONSHIP, ``None`` for null."""
@@ -164,11 +182,7 @@ class Vector:
         kind = _KIND_OF_TYPE.get(type(value))
         if kind is None or kind is Kind.STRING:
             data = np.empty(length, dtype=object)
-            if isinstance(value, (list, tuple, dict)):
-                for row in range(length):
-                    data[row] = value
-            else:
-                data[:] = value
+            data.fill(value)
             return Vector(Kind.OBJECT if kind is None else kind, data)
         if length == 1:
             return Vector(kind, np.array((value,), dtype=_DTYPES[kind]))
@@ -185,7 +199,14 @@ class Vector:
     @staticmethod
     def concat(vectors: Sequence[Vector]) -> Vector:
         """Concatenate vectors. Mixed kinds give OBJECT; do not mix NODE with other kinds."""
-        return vectors[0] if len(vectors) == 1 else vectors[0]._concat(vectors)
+        if len(vectors) == 1:
+            return vectors[0]
+        if len(set(map(type, vectors))) > 1 and all(v.kind is Kind.OBJECT for v in vectors):
+            # A small chunk comes as objects, and must not turn all others into objects.
+            model = max((v for v in vectors if type(v) is not Vector), key=len)
+            if 2 * sum([len(v) for v in vectors if type(v) is Vector]) <= sum(map(len, vectors)):
+                vectors = [model.adopted(v) or v for v in vectors if len(v)] or vectors
+        return vectors[0]._concat(vectors)
 
     def _concat(self, vectors: Sequence[Vector]) -> Vector:
         """Concatenate vectors of which this one is the first."""

@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from rayft.graph.cypher.operators.paths import blocks, histories
+from rayft.graph.cypher.operators.paths import histories
 from tests.growth.work import Database
 
 LINK = "UNWIND $pairs AS e MATCH (a:N {id: e[0]}), (b:N {id: e[1]}) CREATE (a)-[:R]->(b)"
@@ -55,8 +55,10 @@ def test_the_first_paths_beside_a_hub(pattern):
 )
 def test_a_chain_costs_its_length(text, rows, monkeypatch):
     made, copied = [], []
-    listed, columns = blocks.relationship_lists, histories._columns
-    monkeypatch.setattr(blocks, "relationship_lists", lambda m: made.append(m.size) or listed(m))
+    listed, columns = histories.Histories.matrix, histories._columns
+    monkeypatch.setattr(
+        histories.Histories, "matrix", lambda h, t: made.append(h.length * len(t)) or listed(h, t)
+    )
     monkeypatch.setattr(histories, "_columns", lambda m, c: copied.append(len(m)) or columns(m, c))
     assert len(chain(300).measure(text, {}, 20 * 300)[1]) == rows
     assert sum(made) <= 600

@@ -15,12 +15,12 @@ between chunks, or that mixes types, goes value by value.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from itertools import islice
 from typing import Any, cast
 
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.cypher.functions.aggregates_lists import CollectAggregate, PercentileAggregate
 from rayft.graph.cypher.functions.aggregates_numeric import (
     AverageAggregate,
     AverageOfSumsAggregate,
@@ -35,21 +35,19 @@ from rayft.graph.cypher.functions.aggregates_state import (
     grown,
     present,
 )
-from rayft.graph.cypher.functions.definition import argument_error, wrong_type
 from rayft.graph.cypher.functions.libraries import load_libraries
 from rayft.graph.cypher.runtime.evaluation import Budget
-from rayft.graph.cypher.runtime.grouping import Grouper, first_rows
+from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.semantics import group_key, order_key
 from rayft.graph.values.temporal.vector import TemporalVector, pack
 from rayft.graph.values.temporal.vector_fields import cell_operands, is_ordinary, order_keys
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
-from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "ListsState", "make_aggregate"]
+__all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "make_aggregate"]
 
 DESCRIPTIONS = """
 avg(input :: INTEGER | FLOAT | DURATION) :: FLOAT | DURATION
@@ -73,13 +71,6 @@ stDevP(input :: FLOAT) :: FLOAT
 sum(input :: INTEGER | FLOAT | DURATION) :: INTEGER | FLOAT | DURATION
     The sum.
 """
-
-# A value held by collect or a percentile: pointer, list growth, a small object.
-VALUE_BYTES = 48
-# Freeing so many maps holds the interpreter's lock for about 5 ms.
-_FREED_AT_ONCE = 32_768
-# From so many rows of a chunk for each group on, the rows are sorted by group to be collected.
-_ROWS_PER_GROUP = 8
 
 
 class CountAggregate(Aggregate):
@@ -272,158 +263,6 @@ class ExtremeAggregate(Aggregate):
 
     def of_values(self, values: list[Any]) -> Any:
         return (max if self.greatest else min)(values, key=order_key, default=None)
-
-
-class _Lists(list[list[Any]]):
-    """Lists whose values are freed in pieces, between which other threads run.
-
-    That works for those of the lists that nothing else refers to any more.
-    """
-
-    __slots__ = ()
-
-    def __del__(self) -> None:
-        while self:
-            values = self.pop()
-            if len(values) > _FREED_AT_ONCE:
-                starts = range(0, len(values), _FREED_AT_ONCE)
-                self += [values[start : start + _FREED_AT_ONCE] for start in starts]
-            del values
-
-
-class ListsState(AggregateState):
-    """The values of each group, in the order they came."""
-
-    __slots__ = ("fractions", "lists")
-
-    def __init__(self, budget: Budget | None) -> None:
-        super().__init__(budget)
-        self.lists = _Lists()
-        self.fractions: dict[int, float] = {}
-
-    def extend_by(self, groups: IntArray, group_count: int, vector: Vector) -> None:
-        """Append the values of a vector, with one call for each group if the groups are few."""
-        if not 1 < group_count <= len(groups) // _ROWS_PER_GROUP:
-            self.extend(groups, group_count, boxed(vector))
-            return
-        self.charge(VALUE_BYTES * len(groups))
-        self.lists.extend([] for _ in range(group_count - len(self.lists)))
-        # NumPy sorts short keys by radix.
-        order = groups.astype(np.min_scalar_type(group_count)).argsort(kind="stable")
-        values = iter(boxed(vector.take(order)))
-        for collected, count in zip(self.lists, np.bincount(groups).tolist(), strict=False):
-            collected.extend(islice(values, count))
-
-    def extend(self, groups: IntArray, group_count: int, values: list[Any]) -> None:
-        """Append each value to its group's list; counted against the budget."""
-        self.charge(VALUE_BYTES * len(values))
-        self.lists.extend([] for _ in range(group_count - len(self.lists)))
-        if group_count == 1:
-            self.lists[0].extend(values)
-            return
-        lists = self.lists
-        for group, value in zip(groups.tolist(), values, strict=True):
-            lists[group].append(value)
-
-
-class CollectAggregate(Aggregate):
-    """``collect(value)``: a list of the values that are not null."""
-
-    def create(self, budget: Budget | None = None) -> AggregateState:
-        return ListsState(budget)
-
-    def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
-    ) -> None:
-        assert isinstance(state, ListsState)
-        groups, vector = present(groups, arguments[0])
-        state.extend_by(groups, group_count, vector)
-
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, ListsState)
-        lists = state.lists
-        if state.budget is not None and state.charged > VALUE_BYTES * _FREED_AT_ONCE:
-            state.budget.free_last(lists)
-        return Vector.objects(
-            [lists[group] if group < len(lists) else [] for group in range(group_count)]
-        )
-
-    def of_values(self, values: list[Any]) -> Any:
-        return values
-
-
-class PercentileAggregate(Aggregate):
-    """``percentileCont`` (interpolated) and ``percentileDisc`` (a value that occurs)."""
-
-    def __init__(self, continuous: bool) -> None:
-        self.continuous = continuous
-        self.name = "percentileCont" if continuous else "percentileDisc"
-
-    def create(self, budget: Budget | None = None) -> AggregateState:
-        return ListsState(budget)
-
-    def update(
-        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
-    ) -> None:
-        assert isinstance(state, ListsState)
-        rows = np.flatnonzero(~arguments[0].null_mask())
-        groups, vector = present(groups, arguments[0])
-        if not len(groups):
-            return
-        met, places = distinct_codes(groups)
-        fractions = boxed(arguments[1].take(rows[first_rows(places, 0, len(met))]))
-        for group, fraction in zip(met.tolist(), fractions, strict=True):
-            if group not in state.fractions:
-                state.fractions[group] = self._checked(fraction)
-        if vector.kind not in (Kind.INT, Kind.FLOAT):
-            for value in boxed(vector):
-                if type(value) not in (int, float):
-                    raise wrong_type(self.name, "Numbers", value)
-        state.extend_by(groups, group_count, vector)
-
-    def _checked(self, fraction: Any) -> float:
-        if type(fraction) not in (int, float):
-            raise wrong_type(self.name, "a Number between 0.0 and 1.0", fraction)
-        if not 0 <= fraction <= 1:
-            raise argument_error(
-                self.name, f"the percentile must be between 0.0 and 1.0 but was {fraction}."
-            )
-        return float(fraction)
-
-    def finish(self, state: AggregateState, group_count: int) -> Vector:
-        assert isinstance(state, ListsState)
-        results: list[Any] = []
-        for group in range(group_count):
-            values = state.lists[group] if group < len(state.lists) else []
-            if values:
-                pick = self._interpolated if self.continuous else self._occurring
-                results.append(pick(_ascending(values), state.fractions[group]))
-            else:
-                results.append(None)
-        return tighten(results)
-
-    def _interpolated(self, values: Sequence[float], fraction: float) -> float:
-        position = fraction * (len(values) - 1)
-        lower = int(position)
-        part = position - lower
-        if part == 0:
-            return values[lower]
-        return values[lower] * (1 - part) + values[lower + 1] * part
-
-    def _occurring(self, values: Sequence[float], fraction: float) -> float:
-        position = fraction * len(values)
-        whole = int(position)
-        return values[whole if position != whole or whole == 0 else whole - 1]
-
-
-def _ascending(numbers: list[Any]) -> Sequence[Any]:
-    """Numbers in Cypher's order. NumPy sorts those of one type, and puts NaN last, too."""
-    if len(numbers) >= CODED_ROWS_MIN:
-        starts = range(0, len(numbers), CHUNK_ROWS)
-        pieces = [tighten(numbers[start : start + CHUNK_ROWS]) for start in starts]
-        if {piece.kind for piece in pieces} in ({Kind.INT}, {Kind.FLOAT}):
-            return np.sort(Vector.concat(pieces).data).data
-    return sorted_in_pieces(numbers, order_key)
 
 
 class DistinctAggregate(Aggregate):

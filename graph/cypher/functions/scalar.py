@@ -24,7 +24,7 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.functions.uuids import random_bits
-from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.runtime.evaluation import Context, with_nulls
 from rayft.graph.cypher.runtime.value_arithmetic import (
     INT_MAX,
     INT_MIN,
@@ -34,7 +34,8 @@ from rayft.graph.cypher.runtime.value_arithmetic import (
 from rayft.graph.cypher.runtime.value_types import type_of
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values import UUID, NumberVector, semantics
-from rayft.graph.values.lazy_lists import LazyLists
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import PathVector, StructVector
 from rayft.graph.values.references import PathRef, objects, plain_texts
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, NANOS_PER_SECOND, epoch_nanos
 from rayft.graph.values.vector import Kind, Vector
@@ -294,8 +295,13 @@ for _name, _convert in _CONVERSIONS.items():
 def sizes(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
     """``size`` for strings, and for lists and paths that have not been made."""
     (values,) = arguments
-    if isinstance(values, LazyLists):
-        return Vector(Kind.INT, values.sizes)
+    if isinstance(values, PathVector):
+        found = sizes(context, values.fields[1:], length)
+        return None if found is None else with_nulls(found, values.present)
+    if isinstance(values, StructVector) and len(values) == length:
+        return Vector(Kind.INT, np.full(length, len(values.fields)), values.present)
+    if isinstance(values, ListVector) and len(values) == length:
+        return Vector(Kind.INT, values.sizes, values.present)
     if values.kind is not Kind.STRING or len(values) != length or values.null_mask().any():
         return None
     return Vector(Kind.INT, np.fromiter(map(len, values.data.tolist()), np.int64, length))
@@ -320,7 +326,12 @@ def cardinality(value: Any) -> int:
     raise wrong_type("cardinality", "a List, Map or Path", value)
 
 
-@FAMILY.add("isEmpty", 1)
+def _are_empty(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    found = None if isinstance(arguments[0], PathVector) else sizes(context, arguments, length)
+    return None if found is None else Vector(Kind.BOOL, found.data == 0, found.valid)
+
+
+@FAMILY.add("isEmpty", 1, vector=_are_empty)
 def is_empty(value: Any) -> bool:
     if isinstance(value, (str, list, dict)) or type(value) is tuple:
         return len(value) == 0

@@ -25,6 +25,8 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherTypeError, GraphError
 from rayft.graph.values.cosine import cosines, similarities
+from rayft.graph.values.nested.list_tables import ObjectLists
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.number_vectors import (
     COORDINATE_TYPES,
     DIMENSIONS_MAX,
@@ -33,8 +35,7 @@ from rayft.graph.values.number_vectors import (
     NumberVector,
     numbers_of,
 )
-from rayft.graph.values.packed_lists import PackedLists
-from rayft.graph.values.vector import Kind, Vector
+from rayft.graph.values.vector import Kind, ObjectArray, Vector
 
 __all__ = ["FAMILY", "FloatArray", "by_matrices"]
 
@@ -107,7 +108,7 @@ def by_matrices(measure: Measure) -> VectorImplementation:
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         if length < 2 or any(each.kind is not Kind.OBJECT for each in arguments[:2]):
             return None
-        columns = [v.packed if isinstance(v, PackedLists) else v.data for v in arguments[:2]]
+        columns = [_packed(each) for each in arguments[:2]]
         constants = [_matrix(column.tolist()) if len(column) == 1 else None for column in columns]
         present = np.ones(length, np.bool_) & ~arguments[0].null_mask() & ~arguments[1].null_mask()
         found, rest, size = np.zeros(length), np.flatnonzero(present), 1
@@ -127,6 +128,13 @@ def by_matrices(measure: Measure) -> VectorImplementation:
         return Vector(Kind.FLOAT, found, valid) if np.isfinite(found).all() else None
 
     return vector
+
+
+def _packed(vector: Vector) -> ObjectArray:
+    """The values of a column, with the store's arrays where they have not become lists."""
+    if isinstance(vector, ListVector) and isinstance(vector.table, ObjectLists):
+        return vector.table.values.take(vector.numbers)
+    return vector.data
 
 
 def _pair(name: str, measure: Measure) -> Callable[[Any, Any], float]:

@@ -8,7 +8,6 @@ to, so that existence, counts and lists are scatter operations.
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
 
 import numpy as np
 
@@ -23,7 +22,7 @@ from rayft.graph.cypher.operators.base import (
     slices,
 )
 from rayft.graph.cypher.runtime.budget import chunk_bytes, vector_bytes
-from rayft.graph.values.references import boxed
+from rayft.graph.values.nested.list_operations import lists_by_group
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["KeepOrderOperator", "OptionalOperator", "RollUpOperator", "SemiApplyOperator"]
@@ -237,12 +236,10 @@ class RollUpOperator(Operator):
 
     def _lists(self, execution: Execution, chunk: Chunk) -> Vector:
         assert self.value is not None
-        lists: list[list[Any]] = [[] for _ in range(chunk.length)]
+        pieces: list[tuple[IntArray, Vector]] = []
         for result in _inner(execution, self.inner, self.row, chunk):
             execution.budget.check()
             column = result.columns[self.value]
             execution.budget.lend(vector_bytes(column))
-            rows = result.columns[self.row].data.tolist()
-            for row, value in zip(rows, boxed(column), strict=True):
-                lists[row].append(value)
-        return Vector.objects(lists)
+            pieces.append((result.columns[self.row].data, column))
+        return lists_by_group(pieces, chunk.length, execution.budget.check)

@@ -21,7 +21,7 @@ from rayft.graph.cypher.operators.profile import Profile
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherTypeError
-from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, concat_values
 from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, Chunk, IntArray, Kind, Vector
 
 if TYPE_CHECKING:
@@ -34,7 +34,6 @@ __all__ = [
     "Operator",
     "by_bytes",
     "concat_chunks",
-    "concat_vectors",
     "entity_ids",
     "growing",
     "page_sizes",
@@ -309,25 +308,12 @@ def entity_ids(vector: Vector, kind: Kind) -> tuple[IntArray, BoolArray | None]:
     return ids, None if valid.all() else valid
 
 
-def concat_vectors(vectors: Sequence[Vector]) -> Vector:
-    """Concatenate vectors. Ids that are mixed with other kinds become references."""
-    if len(vectors) == 1:
-        return vectors[0]
-    kinds = {vector.kind for vector in vectors}
-    if len(kinds) == 1 or kinds.isdisjoint((Kind.NODE, Kind.RELATIONSHIP)):
-        return Vector.concat(vectors)
-    values: list[Any] = []
-    for vector in vectors:
-        values.extend(boxed(vector))
-    return Vector.objects(values)
-
-
 def concat_chunks(chunks: Sequence[Chunk]) -> Chunk:
     """Concatenate chunks that have the same columns."""
     if len(chunks) == 1:
         return chunks[0]
     names = chunks[0].columns
-    columns = {name: concat_vectors([c.columns[name] for c in chunks]) for name in names}
+    columns = {name: concat_values([c.columns[name] for c in chunks]) for name in names}
     return Chunk(columns, sum(c.length for c in chunks))
 
 

@@ -21,6 +21,10 @@ from rayft.graph.cypher.operators.base import (
 )
 from rayft.graph.cypher.runtime.evaluation import Compiled, Context
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_operations import as_lists, joined, singletons
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import PathVector
 from rayft.graph.values.references import PathRef, RelationshipRef, boxed, tighten
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -168,32 +172,21 @@ class UnwindOperator(Operator):
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             budget.check()
             lent = budget.lent_bytes
-            if chunk.length == 1:
-                value = self._list(chunk, context)
-                found = self._one(self._narrow(chunk), value, execution)
+            lists = self._lists(chunk, context)
+            if isinstance(lists, range):
+                found = self._one(self._narrow(chunk), lists, execution)
+            elif chunk.length == 1 and type(lists) is Vector:
+                found = self._one(self._narrow(chunk), boxed(lists)[0], execution)
             else:
-                lists = boxed(self.source.evaluate(chunk, context))
-                found = self._many(self._narrow(chunk), lists, execution)
+                found = self._many(self._narrow(chunk), as_lists(lists), execution)
             lent, holdings = budget.lent_bytes - lent, budget.holdings
             yield from found
             budget.returned(lent, holdings)
 
-    def _many(self, chunk: Chunk, lists: list[Any], execution: Execution) -> Iterator[Chunk]:
-        size = execution.chunk_rows
-        rows: list[int] = []
-        values: list[Any] = []
-        for row, value in enumerate(lists):
-            members = unwound(value)
-            for start in range(0, len(members), size):
-                part = members[start : start + size]
-                rows.extend([row] * len(part))
-                values.extend(part)
-                if len(values) >= size:
-                    execution.budget.check()
-                    yield self._rows(chunk, rows[:size], values[:size])
-                    rows, values = rows[size:], values[size:]
-        if values:
-            yield self._rows(chunk, rows, values)
+    def _many(self, chunk: Chunk, lists: ListVector, execution: Execution) -> Iterator[Chunk]:
+        for rows, elements in lists.pieces(page_sizes(execution, FEW_ROWS)):
+            execution.budget.check()
+            yield pick(chunk, rows, {self.variable: elements})
 
     def _narrow(self, chunk: Chunk) -> Chunk:
         if not self.dropped:
@@ -201,16 +194,16 @@ class UnwindOperator(Operator):
         columns = {n: v for n, v in chunk.columns.items() if n not in self.dropped}
         return Chunk(columns, chunk.length)
 
-    def _list(self, chunk: Chunk, context: Context) -> Any:
-        """The list of a single row; a Python range where the bounds are good."""
-        if self.bounds is not None:
+    def _lists(self, chunk: Chunk, context: Context) -> Vector | range:
+        """The list of each row; a Python range for a single row whose bounds are good."""
+        if self.bounds is not None and chunk.length == 1:
             values = [boxed(bound.evaluate(chunk, context))[0] for bound in self.bounds]
             step = values[2] if len(values) == 3 else 1
             # Near the ends of 64 bits the numbers behind the last one do not fit: rather a list.
             if all(type(value) is int and abs(value) < 1 << 62 for value in values) and step != 0:
                 start, end = values[0], values[1]
                 return range(start, end + (1 if step > 0 else -1), step)
-        return boxed(self.source.evaluate(chunk, context))[0]
+        return self.source.evaluate(chunk, context)
 
     def _one(self, chunk: Chunk, value: Any, execution: Execution) -> Iterator[Chunk]:
         members = unwound(value)
@@ -226,10 +219,6 @@ class UnwindOperator(Operator):
                 yield pick(chunk, np.zeros(len(part), dtype=np.int64), column)
             else:
                 yield Chunk(column, len(part))
-
-    def _rows(self, chunk: Chunk, rows: list[int], values: list[Any]) -> Chunk:
-        positions = np.array(rows, dtype=np.int64)
-        return pick(chunk, positions, {self.variable: tighten(values)})
 
 
 def unwound(value: Any) -> Any:
@@ -282,18 +271,52 @@ class BuildPathOperator(Operator):
         root = execution.context.root
         for chunk in self.input.stream(execution):
             execution.budget.check()
-            nodes = [chunk.columns[name].to_list() for name in self.nodes]
-            relationships = [boxed(chunk.columns[name]) for name in self.relationships]
-            ends = _ends(root, relationships)
-            paths = [
-                path_through([n[row] for n in nodes], [r[row] for r in relationships], ends)
-                for row in range(chunk.length)
-            ]
-            found = chunk.with_columns({self.variable: Vector.objects(paths)})
+            nodes = [chunk.columns[name] for name in self.nodes]
+            steps = [chunk.columns[name] for name in self.relationships]
+            paths = _path_column(root, nodes, steps) or _path_objects(root, nodes, steps)
+            found = chunk.with_columns({self.variable: paths})
             if self.acyclic:
-                once = [p is None or len(set(p.nodes)) == len(p.nodes) for p in paths]
+                once = [p is None or len(set(p.nodes)) == len(p.nodes) for p in boxed(paths)]
                 found = pick(found, np.flatnonzero(once), {})
             yield found
+
+
+def _path_column(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector | None:
+    """The paths as lists of ids; None if they are few or very long, or a column has objects."""
+    if len(nodes[0]) < NESTED_ROWS_MIN or not steps or any(v.kind is not Kind.NODE for v in nodes):
+        return None
+    if not all(v.kind is Kind.RELATIONSHIP or isinstance(v, ListVector) for v in steps):
+        return None
+    relationships = joined(list(map(as_lists, steps)))
+    if relationships is None or any(v.null_mask().any() for v in (*nodes, relationships)):
+        return None
+    at, walked = nodes[0].data, [singletons(nodes[0])]
+    for place, step in enumerate(steps, 1):
+        if not isinstance(step, ListVector):
+            at = nodes[place].data
+            walked.append(singletons(nodes[place]))
+        elif step.sizes.any():
+            # A relationship leads from either end to the other by the XOR of the two.
+            sources, targets = root.relationship_ends(step.elements().data)
+            changes = np.bitwise_xor.accumulate(np.append(0, sources ^ targets))
+            ends = step.sizes.cumsum()
+            origins = at ^ changes.take(ends - step.sizes)
+            reached = Vector(Kind.NODE, origins.repeat(step.sizes) ^ changes[1:])
+            walked.append(ListVector.of_elements(step.sizes, reached))
+            at = origins ^ changes.take(ends)
+    passed = joined(walked)
+    return None if passed is None else PathVector([passed, relationships])
+
+
+def _path_objects(root: GraphReads, nodes: list[Vector], steps: list[Vector]) -> Vector:
+    ids, relationships = [vector.to_list() for vector in nodes], list(map(boxed, steps))
+    ends = _ends(root, relationships)
+    return Vector.objects(
+        [
+            path_through([n[row] for n in ids], [r[row] for r in relationships], ends)
+            for row in range(len(ids[0]))
+        ]
+    )
 
 
 def _ends(root: GraphReads, columns: list[list[Any]]) -> dict[int, tuple[int, int]]:

@@ -1,9 +1,10 @@
 """ORDER BY, SKIP and LIMIT.
 
-Sorting gathers its input and computes one permutation. A column of one typed kind becomes NumPy
-keys; any other is ranked through ``order_key``, Cypher's total order over all types. Keys that
-fit into 63 bits together with the row's number are sorted as one integer, and others by
-``lexsort``. Both are stable. Where outer rows are kept apart (``Execution.partition``), their
+Sorting gathers its input and computes one stable permutation. A column of one typed kind becomes
+NumPy keys, and so do the fields of maps and the elements of short lists. Any other is ranked
+through ``order_key``, Cypher's total order over all types.
+
+Where outer rows are kept apart (``Execution.partition``), their
 number is the first key, and SKIP and LIMIT count within each.
 """
 
@@ -32,6 +33,10 @@ from rayft.graph.cypher.runtime.budget import Budget, chunk_bytes
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Compiled, one_row
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.sorting import ranks_in_pieces
+from rayft.graph.values.arrays import spans, stable_order
+from rayft.graph.values.nested.base import NestedVector
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import MapVector, TupleVector
 from rayft.graph.values.references import Work, boxed
 from rayft.graph.values.semantics import order_key
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
@@ -44,8 +49,8 @@ SortItems = tuple[tuple[str, bool], ...]
 Keys = list[npt.NDArray[Any]]
 # Rows that Top holds before it sorts and cuts, unless LIMIT itself is larger.
 _TOP_ROWS_HELD = 512
-# Fewer rows are sooner sorted key by key.
-_PACKED_ROWS_MIN = 512
+# Lists are sorted position by position if that takes at most so many vectors.
+_LIST_KEYS_MAX = 32
 # An element of a list or map in an order key: a pair in a tuple.
 _KEY_BYTES = 64
 # What sorting takes for each row: for a key in NumPy, and to rank strings or other objects first.
@@ -59,27 +64,7 @@ def permutation(chunk: Chunk, items: SortItems, partition: str | None, budget: B
     with budget.reserving(chunk.length * (_SORTED_BYTES * len(items) + _RANKED_BYTES * ranked)):
         for name, descending in items:
             keys.extend(_keys(chunk.columns[name], descending, budget))
-        order = _packed_order(keys) if chunk.length >= _PACKED_ROWS_MIN else None
-        # lexsort takes the most important key last.
-        return np.lexsort(keys[::-1]) if order is None else order
-
-
-def _packed_order(keys: Keys) -> IntArray | None:
-    """The order by integer keys, if they fit into one integer with the number of the row."""
-    if any(key.dtype.kind == "f" for key in keys):
-        return None
-    rows, lows = len(keys[0]), [int(key.min()) for key in keys]
-    widths = [(int(key.max()) - low).bit_length() for key, low in zip(keys, lows, strict=True)]
-    shift = rows.bit_length()
-    if shift + sum(widths) > 63:
-        return None
-    packed = np.arange(rows)
-    for key, low, width in zip(keys[::-1], lows[::-1], widths[::-1], strict=True):
-        packed |= np.subtract(key, low, dtype=np.int64) << shift
-        shift += width
-    packed.sort()
-    packed &= (1 << rows.bit_length()) - 1
-    return packed
+        return stable_order(keys)
 
 
 def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
@@ -90,8 +75,10 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
     if isinstance(vector, TextVector) and len(vector) >= CODED_ROWS_MIN:
         codes, places = distinct_codes(vector.codes)
         return [key.take(places) for key in _keys(vector.decoded(codes), descending, budget)]
+    if isinstance(vector, NestedVector) and (keys := _nested_keys(vector, descending, budget)):
+        return keys
     kind, data = vector.kind, vector.data
-    if kind in (Kind.INT, Kind.BOOL) or (kind is Kind.FLOAT and not np.isnan(data).any()):
+    if vector.typed and (kind is not Kind.FLOAT or not np.isnan(data).any()):
         if kind is Kind.FLOAT:
             key = -data if descending else data
         else:
@@ -115,6 +102,28 @@ def _keys(vector: Vector, descending: bool, budget: Budget) -> Keys:
     else:
         ranks = ranks_in_pieces(values, order_key, budget.check)
     return [-ranks if descending else ranks]
+
+
+def _nested_keys(vector: NestedVector, descending: bool, budget: Budget) -> Keys:
+    """The keys of maps by their sorted names, and of short lists; none for other values."""
+    keys: Keys = [vector.null_mask() ^ descending]
+    if isinstance(vector, MapVector | TupleVector):
+        places = [*map(vector.keys.index, sorted(vector.keys))] or range(len(vector.fields))
+        for place in places:
+            budget.check()
+            keys += _keys(vector.field(place), descending, budget)
+        return keys
+    if not isinstance(vector, ListVector):
+        return []
+    width = int(vector.sizes.max(initial=0))
+    if width * vector.vector_count > _LIST_KEYS_MAX:
+        return []
+    for position in range(width):
+        budget.check()
+        if isinstance(elements := vector.at(position), NestedVector):
+            return []
+        keys += [(vector.sizes > position) ^ descending, *_keys(elements, descending, budget)]
+    return keys
 
 
 def _nested_ranks(values: list[Any], budget: Budget) -> IntArray:
@@ -299,6 +308,8 @@ def _compared(vector: Vector, one: Vector) -> tuple[BoolArray, BoolArray] | None
         codes, places = distinct_codes(vector.codes)
         compared = _compared(vector.decoded(codes), one)
         return compared and (compared[0].take(places), compared[1].take(places))
+    if isinstance(vector, NestedVector):
+        return None
     nulls = None if vector.typed and vector.valid is None else vector.null_mask()
     if nulls is not None and one.null_mask()[0]:
         return ~nulls, nulls
@@ -338,34 +349,35 @@ class Window:
         """The part of the next chunk that is inside, or ``None``."""
         if partition is not None:
             return self._apply_each(chunk, chunk.columns[partition].data)
-        start, stop = 0, chunk.length
-        if self.skips is not None:
-            start = min(self.skips[0], chunk.length)
-            self.skips[0] -= start
-        if self.limits is not None:
-            stop = min(start + self.limits[0], chunk.length)
-            self._take(0, stop - start)
+        start, stop = self._bounds(0, chunk.length)
         if start >= stop:
             return None
         return chunk if stop - start == chunk.length else chunk.slice(start, stop)
 
-    def _take(self, number: int, rows: int) -> None:
-        assert self.limits is not None
-        if rows:
-            self.limits[number] -= rows
-            self._open -= not self.limits[number]
+    def _bounds(self, number: int, rows: int) -> tuple[int, int]:
+        """Count the next ``rows`` rows of a partition, and return the range of those inside."""
+        start, stop = 0, rows
+        if self.skips is not None:
+            start = min(self.skips[number], rows)
+            self.skips[number] -= start
+        if self.limits is not None:
+            stop = min(start + self.limits[number], rows)
+            if stop > start:
+                self.limits[number] -= stop - start
+                self._open -= not self.limits[number]
+        return start, stop
 
     def _apply_each(self, chunk: Chunk, numbers: IntArray) -> Chunk | None:
-        inside: BoolArray = np.ones(chunk.length, dtype=np.bool_)
-        for row, number in enumerate(numbers.tolist()):
-            if self.skips is not None and self.skips[number]:
-                self.skips[number] -= 1
-                inside[row] = False
-            elif self.limits is not None:
-                if self.limits[number]:
-                    self._take(number, 1)
-                else:
-                    inside[row] = False
+        if not chunk.length:
+            return None
+        met, places = distinct_codes(numbers)
+        counts, bounds = np.bincount(places), []
+        for number, rows in zip(met.tolist(), counts.tolist(), strict=True):
+            bounds.append(self._bounds(number, rows))
+        ranks = np.empty(chunk.length, dtype=np.int64)  # of each row within its partition
+        ranks[stable_order([places])] = spans(np.zeros_like(counts), counts)
+        starts, stops = np.array(bounds).T.take(places, axis=1)
+        inside = (starts <= ranks) & (ranks < stops)
         count = int(np.count_nonzero(inside))
         return chunk.take(np.flatnonzero(inside), count) if count else None
 

@@ -10,7 +10,7 @@
     NodeByLabelScan a:User                     NodeByLabelScan a:User
 
 ``columns.py`` then drops this ``BuildPath``. An expansion gives its lists of relationships without
-making them (``values/lazy_lists.py``), so ``size(r)`` costs the same for any length.
+making them (``values/nested/``), so ``size(r)`` costs the same for any length.
 """
 
 from __future__ import annotations

@@ -131,6 +131,7 @@ class Budget:
     """The running account of one statement. Not shared between threads."""
 
     __slots__ = (
+        "__weakref__",
         "_authorize",
         "_before_rows",
         "_caller",

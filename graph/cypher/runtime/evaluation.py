@@ -28,9 +28,9 @@ from rayft.graph.rights import Right
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
-from rayft.graph.values.references import boxed, tighten
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.references import boxed, concat_values, tighten, tightened
 from rayft.graph.values.temporal.values import Moment
-from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -103,6 +103,9 @@ class Budget(Protocol):
 
     lent_bytes: int
 
+    def check(self) -> None:
+        """Raises LimitError when the time is up or the statement was cancelled."""
+
     def charge(self, size_bytes: int, /) -> None:
         """Count memory that will be held; raises LimitError when the budget is used up."""
 
@@ -124,6 +127,9 @@ class Budget(Protocol):
 
 class _NoBudget:
     lent_bytes = 0
+
+    def check(self) -> None:
+        """Do nothing, because there is no deadline."""
 
     def charge(self, size_bytes: int, /) -> None:
         """Count nothing, because constant folding and tests have no limit."""
@@ -375,18 +381,7 @@ def bool_vector(values: Sequence[bool | None]) -> Vector:
 
 def with_nulls(vector: Vector, valid: npt.NDArray[np.bool_] | None) -> Vector:
     """``vector`` with nulls also where ``valid`` is false."""
-    if valid is None:
-        return vector
-    if vector.typed:
-        both = valid if vector.valid is None else vector.valid & valid
-        return Vector(vector.kind, vector.data, both)
-    if isinstance(vector, TemporalVector):
-        return TemporalVector(vector.type, vector.cells, valid & ~vector.null_mask(), vector.zones)
-    if isinstance(vector, TextVector):
-        return TextVector(vector.codes * valid, vector.dictionary)
-    data = vector.data.copy()
-    data[~valid] = None
-    return Vector(vector.kind, data)
+    return vector if valid is None else vector.with_nulls(valid)
 
 
 def narrow(chunk: Chunk, names: frozenset[str]) -> Chunk:
@@ -415,6 +410,13 @@ def scatter(pieces: Sequence[tuple[IntArray, Vector]], length: int) -> Vector:
         return Vector(kind, data, None if covered == length and valid.all() else valid)
     if kinds == {Kind.STRING}:
         return _scattered_texts(pieces, length)
+    if length >= NESTED_ROWS_MIN:
+        places, start = np.full(length, -1), 0
+        for rows, vector in pieces:
+            places[rows] = np.arange(start, start + len(vector))
+            start += len(vector)
+        found = concat_values([tightened(vector) for _, vector in pieces]).take(places)
+        return found if covered == length else found.with_nulls(places >= 0)
     values: list[Any] = [None] * length
     for rows, vector in pieces:
         for row, value in zip(rows.tolist(), boxed(vector, len(rows)), strict=True):

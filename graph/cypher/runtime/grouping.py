@@ -12,6 +12,7 @@ Used for GROUP BY (implicit in Cypher's projections), DISTINCT, UNION and aggreg
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import pairwise, repeat
 from struct import Struct
 from typing import Any
 
@@ -19,14 +20,24 @@ import numpy as np
 
 from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.integer_codes import Codes, Counter, IntegerCodes
-from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_tables import ListTable
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import StructVector
+from rayft.graph.values.references import (
+    ELEMENTS_MAX,
+    NodeRef,
+    RelationshipRef,
+    boxed,
+    concat_values,
+)
 from rayft.graph.values.semantics import NAN_KEY, group_key
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import is_ordinary, order_keys
-from rayft.graph.values.text_vector import TextVector
+from rayft.graph.values.text_vector import TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
-__all__ = ["Grouper", "RowGrouper", "concat_values", "first_rows"]
+__all__ = ["Grouper", "RowGrouper", "first_rows"]
 
 # Up to so many rows are sooner made distinct by a dictionary.
 _FIRST_ROWS = 512
@@ -125,32 +136,30 @@ class _Texts:
             yield TextVector(ordered[start : start + _DECODED_AT_ONCE], self._dictionary)
 
 
-class _Temporals:
-    """Numbers for temporal values of one type and one list of zones, by their order keys."""
+class _Composites:
+    """Numbers for values of the form of ``model``, by the vectors that they consist of."""
 
-    __slots__ = ("_form", "_grouper", "_key_count", "_met")
+    __slots__ = ("_met", "count", "model")
 
     is_distinct = True
 
-    def __init__(self, first: TemporalVector) -> None:
-        self._form = first.type, first.zones
-        self._key_count = 1 if first.type is TemporalType.DATE else len(order_keys(first))
-        self._grouper = Grouper(self._key_count, keeps_keys=False)
+    def __init__(self, first: Vector) -> None:
+        self.model: Any = first
+        self.count = 0
         self._met: list[Vector] = []
 
-    @property
-    def count(self) -> int:
-        return self._grouper.group_count
-
     def takes(self, vector: Vector) -> bool:
-        return isinstance(vector, TemporalVector) and (vector.type, vector.zones) == self._form
+        raise NotImplementedError
 
-    def assign(self, vector: Any) -> IntArray:
-        keys = [Vector(Kind.INT, key, vector.present) for key in order_keys(vector)]
+    def _numbers(self, vector: Any) -> tuple[IntArray, int]:
+        """The number of each value, and how many there are so far."""
+        raise NotImplementedError
+
+    def assign(self, vector: Vector) -> IntArray:
         before = self.count
-        numbers, after = self._grouper.assign(keys[: self._key_count], len(vector))
-        if after > before:
-            self._met.append(vector.take(first_rows(numbers, before, after)))
+        numbers, self.count = self._numbers(vector)
+        if self.count > before:
+            self._met.append(vector.take(first_rows(numbers, before, self.count)))
         return numbers
 
     def values(self) -> Iterator[Vector]:
@@ -158,10 +167,82 @@ class _Temporals:
         return iter(self._met)
 
 
+class _Temporals(_Composites):
+    """Numbers for temporal values of one type and one list of zones, by their order keys."""
+
+    __slots__ = ("_grouper", "_key_count")
+
+    def __init__(self, first: TemporalVector) -> None:
+        super().__init__(first)
+        self._key_count = 1 if first.type is TemporalType.DATE else len(order_keys(first))
+        self._grouper = Grouper(self._key_count, keeps_keys=False)
+
+    def takes(self, vector: Vector) -> bool:
+        form = self.model.type, self.model.zones
+        return isinstance(vector, TemporalVector) and (vector.type, vector.zones) == form
+
+    def _numbers(self, vector: TemporalVector) -> tuple[IntArray, int]:
+        keys = [Vector(Kind.INT, key, vector.present) for key in order_keys(vector)]
+        return self._grouper.assign(keys[: self._key_count], len(vector))
+
+
+class _Structs(_Composites):
+    """Numbers for maps, lists or paths of one shape, by their fields."""
+
+    __slots__ = ("_grouper",)
+
+    def __init__(self, first: StructVector) -> None:
+        super().__init__(first)
+        self._grouper = Grouper(1 + len(first.fields), keeps_keys=False)
+
+    def takes(self, vector: Vector) -> bool:
+        return bool(self.model.has_shape_of(vector))
+
+    def _numbers(self, vector: StructVector) -> tuple[IntArray, int]:
+        nulls = Vector(Kind.INT, vector.null_mask().astype(np.int64))
+        fields = map(vector.field, range(len(vector.fields)))
+        return self._grouper.assign([nulls, *fields], len(vector))
+
+
+class _Lists(_Composites):
+    """Numbers for lists, by the bytes of the codes of their elements.
+
+    A list is read once, however many rows and consecutive chunks have it.
+    """
+
+    __slots__ = ("_contents", "_elements", "_known", "_order", "_seen", "_table")
+
+    def __init__(self, first: ListVector) -> None:
+        super().__init__(first)
+        self._elements, self._contents, self._seen = _Coder(), Codes(Counter()), Counter()
+        self._order = IntegerCodes(self._seen)  # numbers the contents by their first rows
+        self._table: ListTable | None = None
+        self._known = _NO_CODES  # for each list of that table: the code of its content plus 1, or 0
+
+    def takes(self, vector: Vector) -> bool:
+        return isinstance(vector, ListVector)
+
+    def _numbers(self, vector: ListVector) -> tuple[IntArray, int]:
+        table, present = vector.table, ~vector.null_mask()
+        if table is not self._table:
+            self._table, self._known = table, np.zeros(len(table.sizes), np.int64)
+        missing = vector.numbers[(self._known.take(vector.numbers) == 0) & present]
+        if len(missing):
+            new = ListVector(distinct_codes(missing)[0], table)
+            codes = []
+            for _, elements in new.pieces(repeat(_DECODED_AT_ONCE)):
+                table.check()
+                codes.append(self._elements.assign(elements).astype(np.int32).tobytes())
+            content = b"".join(codes)
+            ends = pairwise([0, *(4 * new.sizes.cumsum()).tolist()])
+            self._known[new.numbers] = 1 + self._contents.assign([content[a:b] for a, b in ends])
+        return self._order.assign(self._known.take(vector.numbers) * present), self._seen.count
+
+
 class _Coder:
     """Codes of one key column.
 
-    Strings of one dictionary, and temporal values of one type, are numbered by the integers that
+    Strings of one dictionary, and dates, lists or maps of one form, are numbered by integers that
     stand for them (``_source``). If nothing else has come and equal values have equal integers,
     those numbers are the codes, and no object is made. Otherwise each new value is decoded and
     entered in ``others``, and ``_decoded`` has its code there.
@@ -173,7 +254,7 @@ class _Coder:
         self._counter = Counter()
         self._integers: dict[Kind, IntegerCodes] = {}  # a FLOAT that is not whole, by its bits
         self.others = Codes(self._counter)
-        self._source: _Texts | _Temporals | None = None
+        self._source: _Texts | _Composites | None = None
         self._decoded: IntArray | None = _NO_CODES
 
     @property
@@ -186,6 +267,17 @@ class _Coder:
             return _NO_CODES
         if isinstance(vector, TextVector):
             return self._by_source(vector, _Texts)
+        if (
+            type(vector) is Vector
+            and vector.kind is Kind.OBJECT
+            and isinstance(self._source, _Composites)
+            and len(vector) < NESTED_ROWS_MIN
+        ):
+            vector = self._source.model.adopted(vector) or vector
+        if isinstance(vector, StructVector):
+            return self._by_source(vector, _Structs)
+        if isinstance(vector, ListVector) and vector.sizes.max() <= ELEMENTS_MAX:
+            return self._by_source(vector, _Lists)
         if isinstance(vector, TemporalVector) and is_ordinary(vector):
             return self._by_source(vector, _Temporals)
         if self._decoded is None:
@@ -255,14 +347,9 @@ class _Coder:
 
     def _objects(self, values: list[Any]) -> IntArray:
         """Assign codes to arbitrary values, once for each object that rows share."""
-        known: dict[int, int] = {}
-        codes = np.empty(len(values), dtype=np.int64)
-        for row, value in enumerate(values):
-            code = known.get(id(value))
-            if code is None:
-                code = known[id(value)] = self._code(value)
-            codes[row] = code
-        return codes
+        known = dict(zip(map(id, values), values, strict=True))
+        codes = {identity: self._code(value) for identity, value in known.items()}
+        return np.fromiter(map(codes.__getitem__, map(id, values)), np.int64, len(values))
 
     def _booleans(self, vector: Vector) -> IntArray:
         numbers = vector.data.astype(np.int64)
@@ -424,13 +511,3 @@ class RowGrouper(Grouper):
 
 def _is_coded(key: Vector) -> bool:
     return key.typed or (isinstance(key, TextVector) and key.dictionary.is_distinct)
-
-
-def concat_values(vectors: Sequence[Vector]) -> Vector:
-    """Vectors end to end, of whatever kinds: ids are wrapped where kinds are mixed."""
-    if not vectors:
-        return Vector.nulls(Kind.OBJECT, 0)
-    kind = vectors[0].kind
-    if all(vector.kind is kind for vector in vectors):
-        return Vector.concat(vectors)
-    return tighten([value for vector in vectors for value in boxed(vector)])

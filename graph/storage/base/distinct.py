@@ -13,6 +13,7 @@ from typing import Any, TypeVar
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.values.arrays import spans
 from rayft.graph.values.vector import BoolArray, IntArray
 
 __all__ = ["among", "common", "disjoint", "distinct", "last_places", "numbered", "spans", "without"]
@@ -96,11 +97,3 @@ def disjoint(ids: IntArray, others: IntArray) -> bool:
     if len(ids) > len(others):
         ids, others = others, ids
     return not bool(among(ids, others).any())
-
-
-def spans(starts: IntArray, counts: IntArray) -> IntArray:
-    """For each ``i``, ``counts[i]`` consecutive indices from ``starts[i]`` on; end to end."""
-    ends = counts.cumsum()
-    index: IntArray = (starts - ends + counts).repeat(counts)
-    index += np.arange(len(index))
-    return index

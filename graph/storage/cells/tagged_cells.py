@@ -21,7 +21,8 @@ from rayft.graph.storage.base.spare_memory import SPARE_MEMORY
 from rayft.graph.storage.cells.heap import Heap, ObjectArray, value_bytes
 from rayft.graph.storage.cells.heap_texts import HeapTexts
 from rayft.graph.storage.cells.temporal_cells import temporal_cells
-from rayft.graph.values.packed_lists import PackedLists, unpacked
+from rayft.graph.values.nested.list_tables import unpacked
+from rayft.graph.values.nested.lists import object_lists
 from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
@@ -155,8 +156,8 @@ class TaggedCells:
         if tag == OBJECT:
             if (temporal := temporal_cells(self.heap, cells)) is not None:
                 return temporal
-            if self.heap.packs:
-                return PackedLists(self.heap.values.take(cells))
+            if self.heap.packs and (lists := object_lists(self.heap.values.take(cells))):
+                return lists
             return Vector(Kind.OBJECT, self._taken(tag, cells))
         if tag == STRING:
             return TextVector(cells, HeapTexts(self.heap))

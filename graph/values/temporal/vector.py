@@ -24,6 +24,7 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Date, DateTime, Duration, Time
 
+from rayft.graph.values.arrays import distinct_objects
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
@@ -45,6 +46,7 @@ __all__ = [
     "ZONE",
     "TemporalType",
     "TemporalVector",
+    "as_cells",
     "pack",
     "temporal_type",
 ]
@@ -121,10 +123,21 @@ class TemporalVector(Vector):
     def take(self, rows: Any) -> TemporalVector:
         present = None if self.present is None else self.present[rows]
         objects = None if self._objects is None else self._objects[rows]
-        return TemporalVector(self.type, self.cells[rows], present, self.zones, objects)
+        if isinstance(rows, np.ndarray) and rows.dtype == np.int64 and self.cells.flags.forc:
+            by_rows = self.cells.flags.c_contiguous  # ``take`` is faster than an index of rows
+            cells = self.cells.take(rows, 0) if by_rows else self.cells.T.take(rows, 1).T
+        else:
+            cells = self.cells[rows]
+        return TemporalVector(self.type, cells, present, self.zones, objects)
 
     def slice(self, start: int, stop: int) -> TemporalVector:
         return self.take(np.s_[start:stop])
+
+    def with_nulls(self, valid: BoolArray) -> TemporalVector:
+        return TemporalVector(self.type, self.cells, valid & ~self.null_mask(), self.zones)
+
+    def adopted(self, other: Vector) -> Vector | None:
+        return as_cells(other)
 
     def _concat(self, vectors: Sequence[Vector]) -> Vector:
         alike = [v for v in vectors if isinstance(v, TemporalVector) and v.type is self.type]
@@ -141,7 +154,9 @@ class TemporalVector(Vector):
             )
             zones = tuple(places)
         nulls = np.concatenate([vector.null_mask() for vector in alike])
-        return TemporalVector(self.type, cells, ~nulls if nulls.any() else None, zones)
+        made = [vector._objects for vector in alike if vector._objects is not None]
+        objects = np.concatenate(made) if len(made) == len(alike) else None
+        return TemporalVector(self.type, cells, ~nulls if nulls.any() else None, zones, objects)
 
 
 @lru_cache(maxsize=16_384)
@@ -162,6 +177,21 @@ def temporal_type(value: Any) -> TemporalType | None:
     if isinstance(value, Date):
         return TemporalType.DATE
     return TemporalType.DURATION if isinstance(value, Duration) else None
+
+
+def as_cells(vector: Vector) -> TemporalVector | None:
+    """A vector as cells, if ``pack`` takes its values. An object that rows share is read once."""
+    if isinstance(vector, TemporalVector):
+        return vector
+    if type(vector) is not Vector or vector.kind is not Kind.OBJECT:
+        return None
+    if temporal_type(next((value for value in vector.data if value is not None), None)) is None:
+        return None
+    values, places = distinct_objects(vector.data)
+    if (packed := pack(values.tolist())) is None:
+        return None
+    packed._objects = values
+    return packed.take(places)
 
 
 def pack(values: Sequence[Any]) -> TemporalVector | None:

@@ -21,7 +21,7 @@ from rayft.graph.values.temporal.vector import (
     ZONE,
     TemporalType,
     TemporalVector,
-    pack,
+    as_cells,
 )
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -45,6 +45,8 @@ _CLOCKED = (_T.LOCAL_TIME, _T.ZONED_TIME, _T.LOCAL_DATETIME, _T.ZONED_DATETIME)
 _DAY_MIN, _DAY_MAX = -719_162, 2_932_896
 # A duration's seconds below this, which are 272 years, have nanoseconds that fit 64 bits.
 _PART_MAX = 1 << 33
+# Fewer objects are sooner handled one by one than converted to cells.
+_PACKED_ROWS_MIN = 32
 _SECONDS_PER_MONTH = 2_629_746
 _Column = Callable[[IntArray], IntArray]
 
@@ -60,15 +62,17 @@ def is_ordinary(vector: TemporalVector) -> bool:
 
 
 def cell_operands(*vectors: Vector) -> list[TemporalVector]:
-    """Operands as ordinary cells of one length, if some have cells and the others are constants.
+    """Operands as ordinary cells of one length, if some have cells or many rows.
 
-    Otherwise the list is empty.
+    Otherwise, and if one is not of one temporal type, the list is empty.
     """
-    length = next((len(each) for each in vectors if isinstance(each, TemporalVector)), 0)
+    length = max(map(len, vectors))
+    if length < (2 if TemporalVector in map(type, vectors) else _PACKED_ROWS_MIN):
+        return []
     found = []
-    for vector in vectors if length > 1 else ():
-        typed = pack(vector.to_list()) if len(vector) == 1 else vector
-        if not isinstance(typed, TemporalVector) or not is_ordinary(typed):
+    for vector in vectors:
+        typed = as_cells(vector)
+        if typed is None or not is_ordinary(typed) or (len(typed) == 1 and typed.null_mask()[0]):
             return []
         if len(typed) == 1:
             cells = np.broadcast_to(typed.cells, (length, 4))

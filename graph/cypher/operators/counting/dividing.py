@@ -19,7 +19,7 @@ from rayft.graph.cypher.operators.counting.room import NoRoomError, Room
 from rayft.graph.cypher.operators.expand import DIRECTIONS
 from rayft.graph.cypher.plan import CountedPattern
 from rayft.graph.cypher.runtime.budget import vector_bytes
-from rayft.graph.cypher.runtime.grouping import concat_values
+from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["Counts", "counted_in_pieces"]

@@ -24,12 +24,12 @@ from rayft.graph.cypher.plan.terms import Term, common_types
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.runtime.budget import vector_bytes
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.cypher.runtime.grouping import concat_values
 from rayft.graph.cypher.syntax import Direction
 from rayft.graph.storage.adjacency import BUILDING_BYTES, AdjacencyMatrix, Edges, matrix_between
 from rayft.graph.storage.adjacency.runs import concatenated, taken
 from rayft.graph.storage.base.distinct import numbered
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.values.references import concat_values
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["CompiledPattern", "Factors"]

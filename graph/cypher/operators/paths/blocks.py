@@ -17,7 +17,6 @@ from abc import abstractmethod
 from collections.abc import Iterator
 from dataclasses import dataclass
 from functools import partial
-from typing import Any
 
 import numpy as np
 
@@ -31,12 +30,10 @@ from rayft.graph.cypher.operators.base import (
     pick,
 )
 from rayft.graph.cypher.operators.paths.histories import Histories
-from rayft.graph.cypher.operators.paths.walks import relationship_lists
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.storage.reading.interface import GraphReads
-from rayft.graph.values.lazy_lists import LazyLists
-from rayft.graph.values.references import NodeRef
+from rayft.graph.values.nested.lazy_lists import LazyLists
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["Block", "TrailsOperator"]
@@ -243,14 +240,12 @@ class TrailsOperator(Operator):
             yield pick(chunk, rows[page], some)
 
     def _lists(self, ids: list[Histories], counts: list[int], kind: Kind, width: int) -> Vector:
-        makers = [partial(self._listed, each, kind, width) for each in ids]
-        return LazyLists.made_by(makers, counts, [each.length for each in ids])
+        makers = [partial(self._listed, each, width) for each in ids]
+        return LazyLists.made_by(kind, makers, counts, [each.length for each in ids])
 
-    def _listed(self, ids: Histories, kind: Kind, width: int, trails: IntArray) -> list[list[Any]]:
+    def _listed(self, ids: Histories, width: int, trails: IntArray) -> IntArray:
         """Lists from left to right, also if the repetitions were walked the other way."""
         matrix = ids.matrix(trails)
         if self.reverse and ids.length:
             matrix = matrix.reshape(len(trails), -1, width)[:, ::-1].reshape(len(trails), -1)
-        if kind is Kind.RELATIONSHIP:
-            return relationship_lists(matrix)
-        return [list(map(NodeRef, row)) for row in matrix.tolist()]
+        return matrix

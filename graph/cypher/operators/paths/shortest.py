@@ -8,8 +8,7 @@ makes columns of what they find. ``many`` searches for all rows of a chunk at on
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from functools import partial
+from collections.abc import Callable, Iterator, Sequence
 from itertools import compress
 from operator import ne
 from typing import Any
@@ -34,10 +33,13 @@ from rayft.graph.cypher.operators.paths.many import ManySearches
 from rayft.graph.cypher.operators.paths.select import path_count
 from rayft.graph.cypher.operators.paths.steps import FloatArray, Steps, Walker
 from rayft.graph.cypher.operators.paths.trails import shortest_trails
-from rayft.graph.cypher.operators.paths.walks import Walks, path_references, relationship_lists
+from rayft.graph.cypher.operators.paths.walks import (
+    Walks,
+)
 from rayft.graph.cypher.plan import HIDDEN
 from rayft.graph.cypher.runtime.evaluation import Compiled
-from rayft.graph.values.lazy_lists import LazyLists
+from rayft.graph.values.nested.lazy_lists import LazyLists
+from rayft.graph.values.nested.structs import PathVector
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
 __all__ = ["Columns", "ShortestPathOperator"]
@@ -119,11 +121,11 @@ class ShortestPathOperator(Operator):
                 columns[name] = Vector.of(
                     Kind.NODE, np.concatenate([w.nodes[:, place] for w in ways])
                 )
-        counts, lengths = [len(w) for w in ways], [w.relationships.shape[1] for w in ways]
-        for column, make in zip(self.names, (_lists, _paths), strict=False):
-            if column is not None:
-                makers = [partial(make, walks) for walks in ways]
-                columns[column] = LazyLists.made_by(makers, counts, lengths)
+        counts = [len(w) for w in ways]
+        if (column := self.names[0]) is not None:
+            columns[column] = _lists(Kind.RELATIONSHIP, [w.relationships for w in ways])
+        if (column := self.names[1]) is not None:
+            columns[column] = _paths(ways)
         if (total := self.names[2]) is not None:
             weights: list[Any] = []
             for count, each in zip(counts, totals, strict=True):
@@ -335,12 +337,14 @@ class ShortestPathOperator(Operator):
         return tree.back(nodes).turned()
 
 
-def _lists(walks: Walks, numbers: IntArray) -> list[Any]:
-    return relationship_lists(walks.relationships[numbers])
+def _lists(kind: Kind, matrices: list[IntArray]) -> Vector:
+    counts, sizes = zip(*[matrix.shape for matrix in matrices], strict=True)
+    return LazyLists.made_by(kind, [matrix.__getitem__ for matrix in matrices], counts, sizes)
 
 
-def _paths(walks: Walks, numbers: IntArray) -> list[Any]:
-    return path_references(walks.nodes[numbers], walks.relationships[numbers])
+def _paths(ways: Sequence[Walks]) -> Vector:
+    nodes = _lists(Kind.NODE, [walks.nodes for walks in ways])
+    return PathVector([nodes, _lists(Kind.RELATIONSHIP, [walks.relationships for walks in ways])])
 
 
 def _by_rows(found: Chunk) -> Chunk:

@@ -8,10 +8,13 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from rayft.graph.values.references import PathRef, RelationshipRef
-from rayft.graph.values.vector import IntArray, Vector
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import PathVector
+from rayft.graph.values.references import PathRef
+from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Matrix", "Walks", "path_references", "path_vector", "relationship_lists"]
+__all__ = ["Matrix", "Walks", "path_vector"]
 
 Matrix = npt.NDArray[np.int64]
 
@@ -54,27 +57,13 @@ class Walks:
         )
 
 
-def relationship_lists(relationships: Matrix) -> list[list[Any]]:
-    """A list of relationships for each row. Many rows have the same ones."""
-    known = _References().__getitem__
-    return [list(map(known, row)) for row in relationships.tolist()]
-
-
-class _References(dict[int, RelationshipRef]):
-    __slots__ = ()
-
-    def __missing__(self, id: int) -> RelationshipRef:
-        found = self[id] = RelationshipRef(id)
-        return found
-
-
 def path_vector(nodes: Matrix, relationships: Matrix) -> Vector:
     """A path for each row."""
-    return Vector.objects(path_references(nodes, relationships))
+    if len(nodes) < NESTED_ROWS_MIN:
+        ids = map(tuple, nodes.tolist()), map(tuple, relationships.tolist())
+        return Vector.objects(list(map(PathRef, *ids)))
+    return PathVector([_lists(Kind.NODE, nodes), _lists(Kind.RELATIONSHIP, relationships)])
 
 
-def path_references(nodes: Matrix, relationships: Matrix) -> list[PathRef]:
-    """A path for each row, as a list."""
-    columns = relationships.T.tolist()
-    steps = zip(*columns, strict=True) if columns else [()] * len(nodes)
-    return list(map(PathRef, zip(*nodes.T.tolist(), strict=True), steps))
+def _lists(kind: Kind, ids: Matrix) -> Vector:
+    return ListVector.of_elements(np.full(*ids.shape), Vector(kind, ids.ravel()))

@@ -21,7 +21,6 @@ from rayft.graph.cypher.operators.base import (
     Execution,
     Operator,
     concat_chunks,
-    concat_vectors,
     slices,
 )
 from rayft.graph.cypher.operators.writes.statement_writer import (
@@ -37,7 +36,7 @@ from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.errors import CypherTypeError
 from rayft.graph.storage.base.distinct import among, distinct
 from rayft.graph.storage.write_set import WriteSet
-from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, boxed
+from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, boxed, concat_values
 from rayft.graph.values.semantics import equals
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -284,7 +283,7 @@ def _values(value: Compiled, chunk: Chunk, execution: Execution) -> Vector:
     for part in slices(chunk, execution.chunk_rows):
         execution.budget.check()
         parts.append(value.evaluate(part, execution.context))
-    return concat_vectors(parts)
+    return concat_values(parts)
 
 
 def _named_rows(

@@ -11,9 +11,10 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.functions import aggregates
+from rayft.graph.cypher.functions import aggregates_lists
 from rayft.graph.storage.base import sorting
 from rayft.graph.storage.base.sorting import ranks_in_pieces, sorted_in_pieces
+from rayft.graph.values.nested import list_tables
 
 RUN_ITEMS = 64
 ROWS = 3_000
@@ -46,10 +47,10 @@ def test_a_collected_list_is_freed_in_pieces(monkeypatch: pytest.MonkeyPatch) ->
         def __del__(self) -> None:
             freed_in.append(sys._getframe(1).f_code.co_qualname)
 
-    monkeypatch.setattr(aggregates, "_FREED_AT_ONCE", RUN_ITEMS)
-    monkeypatch.setattr(aggregates, "boxed", lambda vector: [Text() for _ in range(len(vector))])
-    assert Graph().value(NUMBERS + "WITH collect(n) AS all RETURN size(all)") == ROWS
-    assert Counter(freed_in) == {"_Lists.__del__": ROWS}
+    monkeypatch.setattr(aggregates_lists, "_FREED_AT_ONCE", RUN_ITEMS)
+    monkeypatch.setattr(list_tables, "boxed", lambda vector: [Text() for _ in range(len(vector))])
+    assert Graph().value(NUMBERS + "WITH collect(n) AS all RETURN cardinality(all)") == ROWS
+    assert Counter(freed_in) == {"_FreedInPieces.__del__": ROWS}
 
 
 @pytest.mark.parametrize("different", [1, 3, 200, 10**9])

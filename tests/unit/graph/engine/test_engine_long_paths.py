@@ -7,7 +7,8 @@ from random import Random
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.operators.paths import distances, histories, shortest
+from rayft.graph.cypher.operators.paths import distances, histories
+from rayft.graph.values.references import PathRef
 
 pytestmark = pytest.mark.usefixtures("operators_only")
 
@@ -94,13 +95,12 @@ def test_a_later_match_narrows_the_ends_of_a_selector(later):
 
 
 def test_a_search_makes_only_the_paths_that_are_read(monkeypatch):
-    made, paths = [], shortest.path_references
-    monkeypatch.setattr(shortest, "path_references", lambda n, r: made.extend(n) or paths(n, r))
+    made, initialise = [], PathRef.__init__
+    monkeypatch.setattr(PathRef, "__init__", lambda *given: made.append(1) or initialise(*given))
     graph, _ = thin_graph(0)
     selected = "MATCH p = ANY SHORTEST (:N {id: 0})-->+(z)"
     assert graph.run(f"{selected} WHERE length(p) > 0 RETURN count(z) >= 13") == [(True,)]
     assert not made
-    assert graph.run(f"{selected} WITH * ORDER BY z.id DESC LIMIT 1 RETURN nodes(p)[-1].id") == [
-        (13,)
-    ]
+    path = graph.value(f"{selected} WITH * ORDER BY z.id DESC LIMIT 1 RETURN p")
+    assert path.end_node["id"] == 13
     assert len(made) == 1

@@ -15,11 +15,12 @@ import pytest
 from engine_support import Graph, answer_to, plain
 
 from rayft.graph.cypher.codegen import NEVER, Policy
-from rayft.graph.cypher.operators.paths import blocks, many, select, shortest
+from rayft.graph.cypher.operators.paths import many, select, shortest
 from rayft.graph.cypher.rules import row_order
 from rayft.graph.engine import Engine
 from rayft.graph.storage.digest import digest
 from rayft.graph.storage.store import Root
+from rayft.graph.values.nested import lazy_lists
 
 # No whole statement is generated, so that the operators run, and hand on pieces of their rows.
 PIECES = Policy(runs_before=None, overrun=0, adaptive=False)
@@ -252,9 +253,9 @@ def test_merge_does_not_walk_or_count_the_relationships_of_a_hub(rows: int) -> N
 
 def test_few_paths_through_a_hub_are_built_below_a_limit() -> None:
     graph = _linked(3_000, [(node, 0) for node in range(1, 3_000)])
-    with patch.object(blocks, "relationship_lists", wraps=blocks.relationship_lists) as built:
+    with patch.object(lazy_lists, "FlatLists", wraps=lazy_lists.FlatLists) as built:
         assert len(graph.run("MATCH p = (:N {id: 7})-[*1..2]-() RETURN p LIMIT 30")) == 30
-    assert 30 <= sum(len(call.args[0]) for call in built.call_args_list) < 1_000
+    assert 0 < sum(len(call.args[0]) for call in built.call_args_list) < 1_000
 
 
 def test_merge_uses_the_index_of_a_label_that_it_fills() -> None:

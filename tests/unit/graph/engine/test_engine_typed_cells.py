@@ -22,7 +22,8 @@ from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.cells import properties, temporal_cells
 from rayft.graph.storage.cells.stored_values import DECODED
 from rayft.graph.storage.write_set_codec import ByteReader, write_vector
-from rayft.graph.values import packed_lists
+from rayft.graph.values.nested import list_tables
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.semantics import is_temporal
 from rayft.graph.values.temporal import values
 from rayft.graph.values.temporal.vector import TemporalVector, pack
@@ -169,10 +170,8 @@ def test_few_cells_become_objects(text: str, stored: bool) -> None:
 def test_embeddings_are_ranked_without_becoming_lists(call: str, stored: bool) -> None:
     text, query = f"WITH $q AS q MATCH (n:N) RETURN {call} AS s ORDER BY s", list(range(12))
     one_by_one = _graph(stored).fork(chunk_rows=1).column(text, q=query)
-    assert isinstance(
-        _graph(stored).root.node_property(np.arange(9), "e"), packed_lists.PackedLists
-    )
-    with patch.object(packed_lists, "unpacked", None):
+    assert isinstance(_graph(stored).root.node_property(np.arange(9), "e"), ListVector)
+    with patch.object(list_tables, "unpacked", None):
         assert _graph(stored).column(text, q=query) == one_by_one
     with pytest.raises(GraphError, match=r"dimensions|equally long"):
         _graph(stored).run(text, q=[1.0])

@@ -13,9 +13,9 @@ from hypothesis import strategies as st
 from neo4j.time import Duration
 
 from rayft.graph.cypher.functions.aggregates import make_aggregate
-from rayft.graph.cypher.runtime.grouping import Grouper, concat_values
+from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.errors import CypherArgumentError, CypherSemanticError, CypherTypeError, LimitError
-from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
+from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, concat_values, tighten
 from rayft.graph.values.semantics import group_key, order_key
 from rayft.graph.values.vector import Kind, Vector
 

@@ -1,0 +1,188 @@
+"""The aggregates that hold all their values: ``collect`` and the percentiles.
+
+They keep the vectors of each chunk, and sort them by group at the end (``values/nested/``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from typing import Any, cast
+
+import numpy as np
+
+from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState, present
+from rayft.graph.cypher.functions.definition import argument_error, wrong_type
+from rayft.graph.cypher.runtime.evaluation import Budget
+from rayft.graph.cypher.runtime.grouping import first_rows
+from rayft.graph.storage.base.sorting import sorted_in_pieces
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_operations import lists_by_group
+from rayft.graph.values.nested.list_tables import FlatLists
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.references import boxed, concat_values, tighten
+from rayft.graph.values.semantics import order_key
+from rayft.graph.values.text_vector import distinct_codes
+from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
+
+__all__ = ["CollectAggregate", "ListsState", "PercentileAggregate"]
+
+# A held value, once it is an object: pointer, list growth, a small object.
+VALUE_BYTES = 48
+# Freeing so many maps holds the interpreter's lock for about 5 ms.
+_FREED_AT_ONCE = 32_768
+# So many pieces are joined if they are small, since each takes memory beside its values.
+_SMALL_PIECES = 64
+
+
+class ListsState(AggregateState):
+    """The values of each group, in the order they came."""
+
+    __slots__ = ("_joined", "count", "fractions", "pieces")
+
+    def __init__(self, budget: Budget | None) -> None:
+        super().__init__(budget)
+        self.pieces: list[tuple[IntArray, Vector]] = []  # the group of each value, and the values
+        self.count = self._joined = 0
+        self.fractions: dict[int, float] = {}
+
+    def extend(self, groups: IntArray, vector: Vector) -> None:
+        """Append each value to its group's list; counted against the budget."""
+        self.charge(VALUE_BYTES * len(groups))
+        self.count += len(groups)
+        if len(groups):
+            self.pieces.append((groups, vector))
+        if len(self.pieces) - self._joined >= _SMALL_PIECES:
+            owners, values = zip(*self.pieces[self._joined :], strict=True)
+            if sum(map(len, owners)) < CHUNK_ROWS:
+                self.pieces[self._joined :] = [(np.concatenate(owners), concat_values(values))]
+            self._joined = len(self.pieces)
+
+    def lists(self, group_count: int) -> Vector:
+        """The list of each group. The state gives up its values."""
+        pieces, self.pieces = self.pieces, []
+        if self.count < NESTED_ROWS_MIN:
+            few: list[list[Any]] = [[] for _ in range(group_count)]
+            for groups, vector in pieces:
+                for group, value in zip(groups.tolist(), boxed(vector), strict=True):
+                    few[group].append(value)
+            return Vector.objects(few)
+        lists = lists_by_group(
+            pieces, group_count, None if self.budget is None else self.budget.check
+        )
+        if self.budget is not None and self.count > _FREED_AT_ONCE:
+            loose = [v for _, v in pieces if type(v) is Vector and not v.typed]
+            self.budget.free_last(_FreedInPieces(cast(FlatLists, lists.table), loose))
+        return lists
+
+
+class _FreedInPieces:
+    """Frees the objects of some lists in pieces, between which other threads run.
+
+    That works for those of the lists that nothing else refers to any more.
+    """
+
+    __slots__ = ("_pieces", "_table")
+
+    def __init__(self, table: FlatLists, pieces: list[Any]) -> None:
+        self._table, self._pieces = table, pieces
+
+    def __del__(self) -> None:
+        pieces = self._pieces
+        pieces += self._table.made()
+        del self._table
+        while pieces:
+            values = pieces.pop()
+            if type(values) is list and len(values) > _FREED_AT_ONCE:
+                starts = range(0, len(values), _FREED_AT_ONCE)
+                pieces += [values[start : start + _FREED_AT_ONCE] for start in starts]
+            del values
+
+
+class CollectAggregate(Aggregate):
+    """``collect(value)``: a list of the values that are not null."""
+
+    def create(self, budget: Budget | None = None) -> AggregateState:
+        return ListsState(budget)
+
+    def update(
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+    ) -> None:
+        assert isinstance(state, ListsState)
+        state.extend(*present(groups, arguments[0]))
+
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
+        assert isinstance(state, ListsState)
+        return state.lists(group_count)
+
+    def of_values(self, values: list[Any]) -> Any:
+        return values
+
+
+class PercentileAggregate(Aggregate):
+    """``percentileCont`` (interpolated) and ``percentileDisc`` (a value that occurs)."""
+
+    def __init__(self, continuous: bool) -> None:
+        self.continuous = continuous
+        self.name = "percentileCont" if continuous else "percentileDisc"
+
+    def create(self, budget: Budget | None = None) -> AggregateState:
+        return ListsState(budget)
+
+    def update(
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+    ) -> None:
+        assert isinstance(state, ListsState)
+        rows = np.flatnonzero(~arguments[0].null_mask())
+        groups, vector = present(groups, arguments[0])
+        if not len(groups):
+            return
+        met, places = distinct_codes(groups)
+        fractions = boxed(arguments[1].take(rows[first_rows(places, 0, len(met))]))
+        for group, fraction in zip(met.tolist(), fractions, strict=True):
+            if group not in state.fractions:
+                state.fractions[group] = self._checked(fraction)
+        if vector.kind not in (Kind.INT, Kind.FLOAT):
+            for value in boxed(vector):
+                if type(value) not in (int, float):
+                    raise wrong_type(self.name, "Numbers", value)
+        state.extend(groups, vector)
+
+    def _checked(self, fraction: Any) -> float:
+        if type(fraction) not in (int, float):
+            raise wrong_type(self.name, "a Number between 0.0 and 1.0", fraction)
+        if not 0 <= fraction <= 1:
+            raise argument_error(
+                self.name, f"the percentile must be between 0.0 and 1.0 but was {fraction}."
+            )
+        return float(fraction)
+
+    def finish(self, state: AggregateState, group_count: int) -> Vector:
+        assert isinstance(state, ListsState)
+        pick = self._interpolated if self.continuous else self._occurring
+        groups = enumerate(_ascending(state, group_count))
+        return tighten(
+            [pick(each, state.fractions[group]) if each else None for group, each in groups]
+        )
+
+    def _interpolated(self, values: Sequence[float], fraction: float) -> float:
+        position = fraction * (len(values) - 1)
+        lower = int(position)
+        part = position - lower
+        if part == 0:
+            return values[lower]
+        return values[lower] * (1 - part) + values[lower + 1] * part
+
+    def _occurring(self, values: Sequence[float], fraction: float) -> float:
+        position = fraction * len(values)
+        whole = int(position)
+        return values[whole if position != whole or whole == 0 else whole - 1]
+
+
+def _ascending(state: ListsState, group_count: int) -> Iterator[Sequence[Any]]:
+    """Each group's numbers in Cypher's order. NumPy sorts those of one type, with NaN last, too."""
+    lists = state.lists(group_count)
+    if isinstance(lists, ListVector) and (numbers := cast(FlatLists, lists.table).elements).typed:
+        ends = pairwise([0, *lists.sizes.cumsum().tolist()])
+        return (np.sort(numbers.data[start:stop]).data for start, stop in ends)
+    return (sorted_in_pieces(values, order_key) for values in lists.data.tolist())

@@ -1,0 +1,79 @@
+"""Arrays of positions: ranges end to end, the order by several keys, and shared objects."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from rayft.graph.values.vector import IntArray, ObjectArray
+
+__all__ = ["distinct_objects", "spans", "stable_order"]
+
+# Fewer rows are sooner sorted key by key.
+_PACKED_ROWS_MIN = 512
+
+
+def spans(starts: IntArray, counts: IntArray) -> IntArray:
+    """For each ``i``, ``counts[i]`` consecutive indices from ``starts[i]`` on; end to end."""
+    ends = counts.cumsum()
+    index: IntArray = (starts - ends + counts).repeat(counts)
+    index += np.arange(len(index))
+    return index
+
+
+def distinct_objects(values: ObjectArray) -> tuple[ObjectArray, IntArray]:
+    """Each of some objects once, by identity, in a new array; and the place of each row's."""
+    if len(values) < 2:
+        return values.copy(), np.zeros(len(values), np.int64)
+    ids = np.fromiter(map(id, values.tolist()), np.int64, len(values))
+    if (ids == ids[0]).all():
+        return values[:1].copy(), np.zeros(len(values), np.int64)
+    ids, places = np.unique(ids, return_inverse=True)
+    rows = np.empty(len(ids), np.int64)
+    rows[places] = np.arange(len(places))
+    return values.take(rows), places
+
+
+def stable_order(keys: Sequence[npt.NDArray[Any]]) -> IntArray:
+    """The order of rows by numbers without NaN, the most important key first. Ties keep theirs.
+
+    NumPy sorts integers several times as fast as it finds their order. So this is a radix sort
+    from the least significant digit, in which a digit shares an integer with its row's position.
+    """
+    rows = len(keys[0])
+    if rows < _PACKED_ROWS_MIN:
+        return np.lexsort(keys[::-1])
+    shift, order = rows.bit_length(), None
+    for digit in _digits(keys, 63 - shift):
+        packed = digit if order is None else digit.take(order)
+        packed <<= shift
+        packed |= np.arange(rows)
+        packed.sort()
+        packed &= (1 << shift) - 1
+        order = packed if order is None else order.take(packed)
+    return np.arange(rows) if order is None else order
+
+
+def _digits(keys: Sequence[npt.NDArray[Any]], bits: int) -> Iterator[IntArray]:
+    """The bits in which the keys vary, ``bits`` at a time, the least important first."""
+    digit, used = np.zeros(len(keys[0]), np.int64), 0
+    for key in keys[::-1]:
+        if key.dtype.kind == "f":
+            key = (key + 0.0).view(np.int64)  # which makes 0.0 of -0.0
+            key ^= (key >> 63) & (2**63 - 1)  # negative floats descend by their bits
+        low = int(key.min())
+        width = (int(key.max()) - low).bit_length()
+        rest = np.subtract(key, low, dtype=np.int64) if width else key
+        while width:
+            some = min(width, bits - used)
+            digit |= (rest & ((1 << some) - 1)) << used
+            rest >>= some
+            width, used = width - some, used + some
+            if used == bits:
+                yield digit
+                digit, used = np.zeros(len(key), np.int64), 0
+    if used:
+        yield digit

@@ -1,0 +1,77 @@
+"""What the vectors of lists, maps and paths share.
+
+Each is an OBJECT vector that holds other vectors, and makes its objects when somebody reads
+``data``. So code that does not know the class sees the usual values.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, cast
+
+import numpy as np
+
+from rayft.graph.values.vector import BoolArray, Kind, ObjectArray, Vector
+
+__all__ = ["NESTED_ROWS_MIN", "VECTORS_MAX", "NestedVector", "present_in", "shallow"]
+
+# Fewer values are sooner handled as objects.
+NESTED_ROWS_MIN = 32
+# A nested vector consists of about so many vectors at most, since each operation visits them all.
+VECTORS_MAX = 48
+
+
+class NestedVector(Vector):
+    """Values that contain others. ``present`` is false for nulls, and may be None without any."""
+
+    __slots__ = ("_objects", "present")
+
+    def __init__(self, present: BoolArray | None) -> None:
+        self.kind, self.valid = Kind.OBJECT, None
+        self.present = present
+        self._objects: ObjectArray | None = None
+
+    @property
+    def data(self) -> ObjectArray:  # type: ignore[override]  # no vector is ever changed
+        if self._objects is None:
+            if self.present is None or self.present.all():
+                self._objects = self._made()
+            else:
+                made = np.empty(len(self), dtype=object)
+                made[self.present] = self.take(self.present).data
+                self._objects = made
+        return self._objects
+
+    @property
+    def vector_count(self) -> int:
+        """The number of vectors that this one consists of, on all levels."""
+        raise NotImplementedError
+
+    def _made(self) -> ObjectArray:
+        """The object of each row. No row is null."""
+        raise NotImplementedError
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return Vector, (Kind.OBJECT, self.data)
+
+    def null_mask(self) -> BoolArray:
+        return np.zeros(len(self), np.bool_) if self.present is None else ~self.present
+
+    def slice(self, start: int, stop: int) -> Vector:
+        return self.take(cast(Any, np.s_[start:stop]))
+
+
+def present_in(vectors: Sequence[NestedVector]) -> BoolArray | None:
+    """``present`` of some vectors end to end."""
+    if all(vector.present is None for vector in vectors):
+        return None
+    return ~np.concatenate([vector.null_mask() for vector in vectors])
+
+
+def shallow(children: Sequence[Vector]) -> tuple[Sequence[Vector], int]:
+    """The children for a new nested vector, as objects if they nest too deep, and its count."""
+    count = sum([v.vector_count if isinstance(v, NestedVector) else 1 for v in children])
+    if count <= VECTORS_MAX:
+        return children, count + 1
+    plain = [Vector(v.kind, v.data) if isinstance(v, NestedVector) else v for v in children]
+    return plain, len(plain) + 1

@@ -1,0 +1,104 @@
+"""Lists of ids whose table is made only when somebody reads an element.
+
+Trails share their older steps, and most rows that have one are dropped by a filter or asked only
+for its length.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from itertools import pairwise
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.values.arrays import distinct_objects
+from rayft.graph.values.nested.base import NestedVector
+from rayft.graph.values.nested.list_tables import FlatLists, ListTable
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.references import boxed, objects
+from rayft.graph.values.text_vector import distinct_codes
+from rayft.graph.values.vector import IntArray, Kind, ObjectArray, Vector
+
+__all__ = ["LazyLists"]
+
+# Gives a matrix of ids, with a row for each of the lists with some numbers.
+Maker = Callable[[IntArray], IntArray]
+
+
+class LazyLists(ListVector):
+    """Lists of nodes or relationships. A row has a maker, its list's place there, and its size."""
+
+    __slots__ = ("_entity", "_makers", "_opened", "_places")
+
+    def __init__(
+        self, entity: Kind, makers: ObjectArray, places: IntArray, sizes: IntArray
+    ) -> None:
+        NestedVector.__init__(self, None)
+        self._entity, self._makers, self._places, self.sizes = entity, makers, places, sizes
+        self._opened: ListVector | None = None
+
+    @staticmethod
+    def made_by(
+        entity: Kind, makers: Sequence[Maker], counts: Sequence[int], sizes: Sequence[int]
+    ) -> LazyLists:
+        """The first ``counts`` lists of each maker in turn. Those of one maker have one size."""
+        if len(makers) == 1:
+            repeated = np.full(counts[0], makers[0], dtype=object)
+            return LazyLists(entity, repeated, np.arange(counts[0]), np.full(counts[0], sizes[0]))
+        starts = np.cumsum(counts) - counts
+        places = np.arange(sum(counts)) - starts.repeat(counts)
+        repeated = np.fromiter(makers, object, len(makers)).repeat(counts)
+        return LazyLists(entity, repeated, places, np.repeat(sizes, counts))
+
+    @property
+    def numbers(self) -> IntArray:  # type: ignore[override]  # no vector is ever changed
+        return self._open().numbers
+
+    @property
+    def table(self) -> ListTable:  # type: ignore[override]  # no vector is ever changed
+        return self._open().table
+
+    @property
+    def vector_count(self) -> int:
+        return 2
+
+    def _open(self) -> ListVector:
+        """Call each maker once, in whatever order a sort has left the rows."""
+        if self._opened is None:
+            makers, owners = distinct_objects(self._makers)
+            order, ends = owners.argsort(kind="stable"), np.bincount(owners).cumsum().tolist()
+            numbers, ids, count = np.empty(len(self), np.int64), [order[:0]], 0
+            for maker, (start, stop) in zip(makers.tolist(), pairwise([0, *ends]), strict=True):
+                rows = order[start:stop]
+                places = self._places.take(rows)
+                # An expansion repeats a row, and the copies share its list.
+                places, shared = distinct_codes(places) if len(rows) > 1 else (places, 0)
+                numbers[rows] = count + shared
+                ids.append(maker(places).ravel())
+                count += len(places)
+            sizes = np.empty(count, np.int64)
+            sizes[numbers] = self.sizes
+            table = FlatLists(sizes, Vector(self._entity, np.concatenate(ids)))
+            self._opened = ListVector(numbers, table)
+        return self._opened
+
+    def elements(self) -> Vector:
+        if len(self) == 1:
+            return Vector(self._entity, self._makers[0](self._places)[0])
+        return super().elements()
+
+    def _made(self) -> ObjectArray:
+        return objects([boxed(self.elements())]).data if len(self) == 1 else super()._made()
+
+    def take(self, rows: Any) -> ListVector:
+        if self._opened is not None:
+            return self._opened.take(rows)
+        return LazyLists(self._entity, self._makers[rows], self._places[rows], self.sizes[rows])
+
+    def _concat(self, vectors: Sequence[Vector]) -> Vector:
+        alike = [v for v in vectors if isinstance(v, LazyLists) and v._entity is self._entity]
+        if len(alike) < len(vectors):
+            return super()._concat(vectors)
+        parts = [(v._makers, v._places, v.sizes) for v in alike]
+        return LazyLists(self._entity, *map(np.concatenate, zip(*parts, strict=True)))

@@ -1,0 +1,101 @@
+"""Operations that make a column of lists: of any values, by groups, by slicing and by joining.
+
+Those that may give None copy elements, and do so only up to ``COPIED_ELEMENTS_MAX``. Their caller
+then goes row by row, where each list is counted and the deadline is checked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import numpy as np
+
+from rayft.graph.values.arrays import distinct_objects, spans, stable_order
+from rayft.graph.values.nested.list_tables import FlatLists, ObjectLists
+from rayft.graph.values.nested.lists import ListVector, object_lists
+from rayft.graph.values.nested.structs import TupleVector
+from rayft.graph.values.references import concat_values, objects
+from rayft.graph.values.semantics import as_list
+from rayft.graph.values.vector import IntArray, Kind, Vector
+
+__all__ = [
+    "COPIED_ELEMENTS_MAX",
+    "as_lists",
+    "joined",
+    "lists_by_group",
+    "singletons",
+    "sliced",
+    "typed_lists",
+]
+
+# So many elements take 2 MiB and a few milliseconds.
+COPIED_ELEMENTS_MAX = 1 << 18
+
+
+def typed_lists(vector: Vector) -> ListVector | None:
+    """A vector of lists that are not objects yet, as a ``ListVector``; None for any other."""
+    if not isinstance(vector, TupleVector):
+        return vector if isinstance(vector, ListVector) else None
+    length, width = len(vector), len(vector.fields)
+    order = np.arange(length * width).reshape(width, length).T.ravel()
+    elements = concat_values(vector.fields).take(order)
+    return ListVector.of_elements(np.full(length, width), elements, vector.present)
+
+
+def singletons(vector: Vector) -> ListVector:
+    """A list of each value alone, and null for null."""
+    return ListVector.of_elements(np.ones(len(vector), np.int64), vector, ~vector.null_mask())
+
+
+def as_lists(vector: Vector) -> ListVector:
+    """Any values as lists to go through. A value that is no list is the only element of one."""
+    if (lists := typed_lists(vector)) is not None:
+        return lists
+    if vector.kind is not Kind.OBJECT or type(vector) is not Vector:
+        return singletons(vector)
+    if (lists := object_lists(vector.data)) is None:
+        values, numbers = distinct_objects(vector.data)
+        table = ObjectLists(objects(list(map(as_list, values.tolist()))).data)
+        lists = ListVector(numbers, table, ~vector.null_mask())
+    sizes = lists.table.sizes
+    if 2 * len(sizes) > len(lists) or sizes.sum() > COPIED_ELEMENTS_MAX:
+        return lists
+    # Rows share the lists, so each element is converted once here, and not once for each row.
+    elements = ListVector(np.arange(len(sizes)), lists.table).elements()
+    return ListVector(lists.numbers, FlatLists(sizes, elements), lists.present)
+
+
+def lists_by_group(
+    pieces: Sequence[tuple[IntArray, Vector]], count: int, check: Callable[[], None] | None = None
+) -> ListVector:
+    """A list for each of ``count`` groups. A piece has the group of each value, and the values."""
+    elements = concat_values([values for _, values in pieces])
+    if count == 1 or not pieces:
+        return ListVector.of_elements(np.full(count, len(elements)), elements, None, check)
+    groups = np.concatenate([groups for groups, _ in pieces])
+    if (groups[1:] < groups[:-1]).any():
+        elements = elements.take(stable_order([groups]))
+    return ListVector.of_elements(np.bincount(groups, minlength=count), elements, None, check)
+
+
+def sliced(lists: ListVector, starts: IntArray | int, stops: IntArray | int) -> ListVector | None:
+    """``list[start..stop]`` of each list, where negative positions count from its end."""
+    sizes = lists.sizes
+    first, end = ((np.where(at < 0, sizes, 0) + at).clip(0, sizes) for at in (starts, stops))
+    counts = np.maximum(end - first, 0)
+    if counts.sum() > COPIED_ELEMENTS_MAX:
+        return None
+    elements = lists.table.read(lists.numbers, first, counts)
+    return ListVector.of_elements(counts, elements, lists.present)
+
+
+def joined(parts: Sequence[ListVector]) -> ListVector | None:
+    """The lists of each row end to end; null if one of them is."""
+    sizes = np.stack([part.sizes for part in parts])
+    if sizes.sum() > COPIED_ELEMENTS_MAX:
+        return None
+    starts = sizes.cumsum().reshape(sizes.shape) - sizes
+    elements = concat_values([part.elements() for part in parts])
+    elements = elements.take(spans(starts.T.ravel(), sizes.T.ravel()))
+    nulls = np.logical_or.reduce([part.null_mask() for part in parts])
+    return ListVector.of_elements(sizes.sum(axis=0), elements, ~nulls if nulls.any() else None)

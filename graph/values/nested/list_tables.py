@@ -1,0 +1,165 @@
+"""Tables of lists, to which the rows of a ``ListVector`` refer by number.
+
+``FlatLists`` has offsets into one vector of all elements, as Arrow's list arrays do.
+``ObjectLists`` has lists that are Python objects already: parameters and stored properties.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Iterator
+from itertools import chain, pairwise, repeat
+from types import MethodType
+from typing import Any
+from weakref import WeakMethod
+
+import numpy as np
+
+from rayft.graph.values.arrays import spans
+from rayft.graph.values.nested.base import shallow
+from rayft.graph.values.references import boxed, objects, tighten, tightened
+from rayft.graph.values.text_vector import distinct_codes
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, ObjectArray, Vector
+
+__all__ = ["FlatLists", "ListTable", "ObjectLists", "segments", "unpacked"]
+
+# So many elements become objects between two looks at the deadline.
+_MADE_AT_ONCE = 16_384
+# Among so many nodes or relationships, equal ones share a reference.
+_SHARED_REFERENCES_MIN = 256
+
+
+class ListTable:
+    """Lists by number. ``sizes`` has the number of elements of each."""
+
+    __slots__ = ("sizes", "vector_count")
+
+    sizes: IntArray
+    vector_count: int
+
+    def read(self, numbers: IntArray, offsets: IntArray, counts: IntArray) -> Vector:
+        """``counts`` elements from ``offsets`` on of each of some lists, end to end."""
+        raise NotImplementedError
+
+    def check(self) -> None:
+        """Look at the deadline of the statement that has made the lists, if it is known."""
+
+    def objects(self, numbers: IntArray) -> ObjectArray:
+        """Some lists as objects. Equal numbers give one object."""
+        raise NotImplementedError
+
+
+class FlatLists(ListTable):
+    """Lists whose elements lie end to end in one vector. Each becomes an object at most once."""
+
+    __slots__ = ("_check", "_made", "elements", "starts")
+
+    def __init__(
+        self, sizes: IntArray, elements: Vector, check: Callable[[], None] | None = None
+    ) -> None:
+        """``check`` is the method of a statement's budget that looks at the deadline."""
+        self.sizes, self.starts = sizes, sizes.cumsum() - sizes
+        (self.elements,), self.vector_count = shallow([elements])
+        self._made: tuple[ObjectArray, BoolArray] | None = None
+        # The budget may hold this table, and a cycle would keep both after their statement.
+        self._check = WeakMethod(check) if isinstance(check, MethodType) else None
+
+    def read(self, numbers: IntArray, offsets: IntArray, counts: IntArray) -> Vector:
+        return tightened(self._elements(numbers, offsets, counts))
+
+    def _elements(self, numbers: IntArray, offsets: IntArray, counts: IntArray) -> Vector:
+        if len(numbers) == 1:
+            start = self.starts.item(numbers.item()) + offsets.item()
+            return self.elements.slice(start, start + counts.item())
+        return self.elements.take(spans(self.starts.take(numbers) + offsets, counts))
+
+    def objects(self, numbers: IntArray) -> ObjectArray:
+        count = len(self.sizes)
+        made, is_made = self._made = self._made or (np.empty(count, object), np.zeros(count, bool))
+        missing = numbers[~is_made.take(numbers)]
+        if len(missing):
+            missing = distinct_codes(missing)[0] if len(missing) > 1 else missing
+            made[missing] = np.fromiter(self._listed(missing), object, len(missing))
+            is_made[missing] = True
+        return made.take(numbers)
+
+    def check(self) -> None:
+        if self._check is not None and (check := self._check()) is not None:
+            check()
+
+    def made(self) -> list[list[Any]]:
+        """The lists that have become objects."""
+        return [] if self._made is None else self._made[0][self._made[1]].tolist()
+
+    def _listed(self, numbers: IntArray) -> list[list[Any]]:
+        lists: list[list[Any]] = []
+        for rows, offsets, counts in segments(self.sizes.take(numbers), repeat(_MADE_AT_ONCE)):
+            if lists:
+                self.check()
+            values = _values(self._elements(numbers[rows], offsets, counts))
+            parts = [values[a:b] for a, b in pairwise([0, *counts.cumsum().tolist()])]
+            if rows.start < len(lists):
+                lists[-1] += parts.pop(0)
+            lists += [[] for _ in range(rows.start - len(lists))] + parts
+        return lists + [[] for _ in range(len(numbers) - len(lists))]
+
+
+def _values(vector: Vector) -> list[Any]:
+    are_entities = vector.kind in (Kind.NODE, Kind.RELATIONSHIP) and vector.valid is None
+    if not are_entities or len(vector) < _SHARED_REFERENCES_MIN:
+        return boxed(vector)
+    ids, places = distinct_codes(vector.data)
+    return objects(boxed(Vector(vector.kind, ids))).take(places).to_list()
+
+
+class ObjectLists(ListTable):
+    """Lists as objects. Lists of floats may still be the arrays that the store keeps them in.
+
+    To make a Python list of an embedding takes ten times as long as to compare it with another.
+    """
+
+    __slots__ = ("values",)
+
+    def __init__(self, values: ObjectArray) -> None:
+        self.values, self.vector_count = values, 1
+        self.sizes = np.fromiter(map(len, values.tolist()), np.int64, len(values))
+
+    def read(self, numbers: IntArray, offsets: IntArray, counts: IntArray) -> Vector:
+        parts = self.values.take(numbers).tolist()
+        for row in np.flatnonzero(counts < self.sizes.take(numbers)).tolist():
+            start = offsets.item(row)
+            parts[row] = parts[row][start : start + counts.item(row)]
+        if set(map(type, parts)) == {array} and {part.typecode for part in parts} == {"d"}:
+            return Vector(Kind.FLOAT, np.frombuffer(bytearray().join(parts), np.float64))
+        return tighten(list(chain.from_iterable(parts)))
+
+    def objects(self, numbers: IntArray) -> ObjectArray:
+        return unpacked(self.values.take(numbers))
+
+
+def unpacked(values: ObjectArray) -> ObjectArray:
+    """Replace arrays by lists of floats, in place. Rows that share an array share its list."""
+    lists: dict[int, list[float]] = {}
+    for row, value in enumerate(values.tolist()):
+        if type(value) is array:
+            values[row] = lists.get(id(value)) or lists.setdefault(id(value), value.tolist())
+    return values
+
+
+def segments(sizes: IntArray, lengths: Iterator[int]) -> Iterator[tuple[slice, IntArray, IntArray]]:
+    """Cut the elements of lists with these sizes into pieces of the next ``lengths``.
+
+    Yields the lists that a piece touches, where it begins in each, and how much of each it has.
+    """
+    ends = sizes.cumsum()
+    start, total = 0, ends.item(-1) if len(ends) else 0
+    while start < total:
+        stop = min(start + next(lengths), total)
+        first, last = ends.searchsorted((start + 1, stop)).tolist()
+        counts = sizes[first : last + 1].copy()
+        offsets = np.zeros(len(counts), dtype=np.int64)
+        offsets[0] = skipped = start - ends.item(first) + sizes.item(first)
+        counts[0] -= skipped
+        counts[-1] -= ends.item(last) - stop
+        yield slice(first, last + 1), offsets, counts
+        start = stop

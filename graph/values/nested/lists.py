@@ -1,0 +1,150 @@
+"""A column of lists: each row has the number of its list in a table (``list_tables.py``).
+
+Rows are filtered, repeated and sorted without touching an element, and rows that share a list are
+known to. So a collected list of a million nodes costs nothing more in each of a million rows.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Iterator, Sequence
+from itertools import accumulate
+from types import NoneType
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.values.arrays import distinct_objects
+from rayft.graph.values.nested.base import NestedVector, present_in
+from rayft.graph.values.nested.list_tables import FlatLists, ListTable, ObjectLists, segments
+from rayft.graph.values.references import concat_values
+from rayft.graph.values.text_vector import distinct_codes
+from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, IntArray, Kind, ObjectArray, Vector
+
+__all__ = ["ListVector", "object_lists"]
+
+# Lists are copied to a new table only if that takes at most so many elements for each row.
+_COPIED_PER_ROW = 64
+# A table with at most so many lists may have been made for one chunk, and not have been charged.
+_CHUNK_LISTS_MAX = 4 * CHUNK_ROWS
+_LIST_TYPES = frozenset((list, tuple, array, NoneType))
+
+
+class ListVector(NestedVector):
+    """The lists with the ``numbers`` in a ``table``. A null has any number, and the size 0."""
+
+    __slots__ = ("numbers", "sizes", "table")
+
+    def __init__(
+        self, numbers: IntArray, table: ListTable, present: BoolArray | None = None
+    ) -> None:
+        super().__init__(present)
+        self.numbers, self.table = numbers, table
+        self.sizes: IntArray = table.sizes.take(numbers)
+        if present is not None:
+            self.sizes *= present
+
+    @staticmethod
+    def of_elements(
+        sizes: IntArray,
+        elements: Vector,
+        present: BoolArray | None = None,
+        check: Callable[[], None] | None = None,
+    ) -> ListVector:
+        """The lists whose elements lie end to end in a vector. For ``check``, see ``FlatLists``."""
+        return ListVector(np.arange(len(sizes)), FlatLists(sizes, elements, check), present)
+
+    @property
+    def vector_count(self) -> int:
+        return self.table.vector_count
+
+    def _made(self) -> ObjectArray:
+        return self.table.objects(self.numbers)
+
+    def __len__(self) -> int:
+        return len(self.sizes)
+
+    def take(self, rows: Any) -> ListVector:
+        present = None if self.present is None else self.present[rows]
+        taken = ListVector(self.numbers[rows], self.table, present)
+        # The few rows that a filter leaves must not keep the elements of all others.
+        is_sparse = 0 < 8 * len(taken) < len(self.table.sizes) <= _CHUNK_LISTS_MAX
+        return (_copied([taken]) or taken) if is_sparse and type(rows) is not slice else taken
+
+    def with_nulls(self, valid: BoolArray) -> ListVector:
+        return ListVector(self.numbers, self.table, valid & ~self.null_mask())
+
+    def adopted(self, other: Vector) -> Vector | None:
+        return other if isinstance(other, ListVector) else object_lists(other.data)
+
+    def _concat(self, vectors: Sequence[Vector]) -> Vector:
+        alike = [vector for vector in vectors if isinstance(vector, ListVector)]
+        if len(alike) < len(vectors):
+            return Vector._concat(self, vectors)
+        if all(vector.table is self.table for vector in alike):
+            numbers = np.concatenate([vector.numbers for vector in alike])
+            return ListVector(numbers, self.table, present_in(alike))
+        return _copied(alike) or Vector._concat(self, vectors)
+
+    def elements(self) -> Vector:
+        """The elements of all rows, end to end. The caller knows that they are not too many."""
+        return self.table.read(self.numbers, np.zeros(len(self), np.int64), self.sizes)
+
+    def pieces(self, lengths: Iterator[int]) -> Iterator[tuple[IntArray, Vector]]:
+        """The row of each element and the elements, in pieces of the next ``lengths``."""
+        for rows, offsets, counts in segments(self.sizes, lengths):
+            owners = np.arange(rows.start, rows.stop).repeat(counts)
+            yield owners, self.table.read(self.numbers[rows], offsets, counts)
+
+    def distinct(self) -> tuple[ListVector, IntArray]:
+        """Each list that rows share once, and the place of each row's list among them."""
+        if self.present is None:
+            numbers, places = distinct_codes(self.numbers)
+            return ListVector(numbers, self.table), places
+        numbers, places = distinct_codes(np.where(self.present, self.numbers, -1))
+        return ListVector(np.maximum(numbers, 0), self.table, numbers >= 0), places
+
+    def at(self, positions: IntArray | int) -> Vector:
+        """One element of each list, from its end if the position is negative; null if outside."""
+        offsets = np.where(positions < 0, self.sizes, 0) + positions
+        inside = (offsets >= 0) & (offsets < self.sizes)
+        if not inside.any():
+            return Vector.nulls(Kind.OBJECT, len(self))
+        rows = slice(None) if inside.all() else inside.nonzero()[0]
+        offsets = offsets[rows]
+        found = self.table.read(self.numbers[rows], offsets, np.ones(len(offsets), np.int64))
+        if len(found) == len(self):
+            return found
+        return found.take(inside.cumsum() - 1).with_nulls(inside)
+
+
+def _copied(vectors: Sequence[ListVector]) -> ListVector | None:
+    """Some vectors end to end with a table of their own; None if their lists are too long."""
+    parts = [vector.distinct() for vector in vectors if len(vector)]
+    if not parts:
+        return None
+    table: ListTable
+    held = [v.table.values[v.numbers] for v, _ in parts if isinstance(v.table, ObjectLists)]
+    sizes = np.concatenate([lists.sizes for lists, _ in parts])
+    if len(held) == len(parts):
+        table = ObjectLists(np.concatenate(held))
+    elif sizes.sum() <= _COPIED_PER_ROW * sum(map(len, vectors)):
+        table = FlatLists(sizes, concat_values([lists.elements() for lists, _ in parts]))
+    else:
+        return None
+    firsts = accumulate([len(lists) for lists, _ in parts], initial=0)
+    numbers = [places + first for (_, places), first in zip(parts, firsts, strict=False)]
+    return ListVector(np.concatenate(numbers), table, present_in(vectors))
+
+
+def object_lists(values: ObjectArray) -> ListVector | None:
+    """Lists, arrays and nulls as a vector that reads no element yet; None if there are others."""
+    values, numbers = distinct_objects(values)
+    types = set(map(type, values.tolist()))
+    if not types <= _LIST_TYPES:
+        return None
+    if NoneType not in types:
+        return ListVector(numbers, ObjectLists(values))
+    null = Vector(Kind.OBJECT, values).null_mask().argmax()
+    values[null] = []
+    return ListVector(numbers, ObjectLists(values), numbers != null)

@@ -1,0 +1,160 @@
+"""Columns of lists, maps, paths and dates give what single values give, and make no objects."""
+
+from __future__ import annotations
+
+from functools import cache
+from random import Random
+from unittest.mock import patch
+
+import numpy as np
+import pytest
+from engine_support import Graph
+
+from rayft.graph.cypher.codegen import ALWAYS
+from rayft.graph.cypher.functions import aggregates_lists
+from rayft.graph.engine import Engine
+from rayft.graph.errors import GraphError
+from rayft.graph.values.arrays import stable_order
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.vector import Kind, Vector
+
+pytestmark = pytest.mark.usefixtures("operators_only")
+
+# Two chunks are columns, and the last one is so small that it has objects.
+ROWS, CHUNK = 90, 40
+PROPERTIES = {
+    "k": [0, 1, 2, 3, -1, -2, 2**63 - 1, -(2**63), None],
+    "f": [0.0, -0.0, 1.0, 0.1, 2.0, float("nan"), None],
+    "s": ["a", "b a", "", "a  b c", None],
+    "m": [1, 1.0, "a", True, [1], None],
+    "l": [[], [1], [2, 1, 2], [3] * 50, None],
+    "e": [[0.5] * 40, [1.0, 2.0] * 20, None],
+}
+
+
+@cache
+def graph():
+    rng, graph = Random(1), Graph()
+    rows = [{"i": i} | {k: rng.choice(v) for k, v in PROPERTIES.items()} for i in range(ROWS)]
+    graph.run("UNWIND $rows AS row CREATE (n:N) SET n = row", rows=rows)
+    graph.run(
+        "MATCH (n:N) WHERE n.i % 9 > 0 SET n:D, n.d = datetime({year: 2020, month: 1 + n.i % 4 * 3,"
+        " timezone: ['+01:00', 'Europe/Paris', 'UTC'][n.i % 3]})"
+    )
+    ends = [[rng.randrange(ROWS // 3) * 3, rng.randrange(ROWS)] for _ in range(80)]
+    graph.run("UNWIND $l AS e MATCH (a:N {i: e[0]}), (b:N {i: e[1]}) CREATE (a)-[:R]->(b)", l=ends)
+    return graph
+
+
+def answer(text, chunk_rows):
+    try:
+        return repr(graph().fork(chunk_rows).run(text)).split("), (")
+    except GraphError as error:
+        return error.code
+
+
+def check(text):
+    with (
+        patch.object(Engine, "code_generation", ALWAYS),
+        patch.object(aggregates_lists, "NESTED_ROWS_MIN", 10**9),
+    ):
+        expected = answer(text, 1)
+    assert expected != "Neo.ClientError.Statement.SyntaxError", text
+    assert answer(text, CHUNK) == expected, text
+
+
+# Each source binds a node n, a value v, and a value x that may be in it.
+def computed(value, element):
+    return f"MATCH (n:N) WITH n, coalesce({value}, n.none) AS v, {element} AS x"
+
+
+def collected(element, groups):
+    return (
+        f"MATCH (n:N) WITH n.i % {groups} AS g, collect({element}) AS v"
+        f" UNWIND range(g, {ROWS - 1}, {groups}) AS i MATCH (n:N) WHERE id(n) = i * 7 % {ROWS}"
+        f" WITH n, coalesce(v, n.none) AS v, coalesce({element}, n.none) AS x ORDER BY n.i"
+    )
+
+
+def walked(value, element):
+    return (
+        f"MATCH p = (n:N)-[q]->(o)-[r*0..1]-() WHERE n.i < 60"
+        f" WITH n, coalesce({value}, n.none) AS v,"
+        f" {element} AS x ORDER BY id(q), id(r[0])"
+    )
+
+
+ELEMENTS = ["n.i % 7", "n.k", "n.f", "n.s", "n.m", "n.d", "n", "[n.i % 5, n.s]", "{a: n.i % 9}"]
+SOURCES = [
+    *(collected(element, groups) for element in ELEMENTS for groups in (4, 37)),
+    *(computed(f"[{element}, n.k]", element) for element in ELEMENTS),
+    *(computed(f"n.{key}", "n.k") for key in "lemd"),
+    computed("[y IN range(0, n.i % 4 * 9) | CASE WHEN y <> 20 THEN y END]", "n.f"),
+    computed("CASE n.i % 3 WHEN 0 THEN [n.k] WHEN 1 THEN range(n.i % 4, 0, -2) END", "n.k"),
+    computed("CASE WHEN n.i % 3 > 0 THEN {b: n.s, a: n.f, c: [n.k]} END", "'a'"),
+    computed("CASE WHEN n.i > 50 THEN {a: n.k, b: 1} ELSE {b: 1, a: n.f} END", "n.s"),
+    computed("CASE WHEN n.i % 2 = 0 THEN n.d ELSE datetime('2020-04-01') END", "n.d"),
+    computed("n {.k, a: n.d, k: n.s}", "n.s"),
+    computed("split(n.s, ' ')", "n.s"),
+    computed("labels(n)", "'D'"),
+    computed("keys(n)", "'k'"),
+    computed("[(n)-->(o) | o.i % 4]", "n.k"),
+    walked("r", "q"),
+    walked("p", "q"),
+    walked("nodes(p)", "o"),
+    walked("relationships(p)", "q"),
+]
+EXPRESSIONS = [
+    *("v", "size(v), isEmpty(v)", "v[0], v[-1], v[n.k], v[null]", "v[x]", "v.a, v['b'], v {.a}"),
+    *("head(v), last(v), tail(v), reverse(v)", "v[1..], v[..n.k], v[n.k..-1]", "keys(v)"),
+    *("v + v, v + x, x + v, v + [1]", "v || [x]", "v || x", "v = v, v <> [x, n.k], v = {a: x}"),
+    *("x <= v <= v", "x IN v, n.f IN v, null IN v", "v IN [[1, 1], [2, 0], {a: 1}]"),
+    *("v IN [[1, 1], [2, 0.0], null]", "v IN [[1, null], [2, 0]]", "v IN [x, v]", "length(v)"),
+    "[y IN v WHERE y <> x], [y IN v | [y, n.i]], [y IN v[..3] | [z IN v[..3] WHERE z = y]]",
+    "all(y IN v WHERE y > x), any(y IN v WHERE y = x), none(y IN v WHERE y = x)",
+    "single(y IN v WHERE y = x)",
+    "reduce(t = 0, y IN v | t + y)",
+    "reduce(t = n.f, y IN v | t + y - n.i)",
+    "reduce(t = x, y IN v | CASE WHEN y > t THEN y ELSE t END), reduce(t = [], y IN v | t + y)",
+]
+USES = [
+    "UNWIND v AS y RETURN n.i, y",
+    "RETURN v, count(*), collect(x)",
+    "RETURN n.i ORDER BY v DESC",
+    "RETURN n.i ORDER BY v LIMIT 50",
+    "RETURN n.i % 2, collect(DISTINCT v), min(v), count(v)",
+    "WITH * WHERE n.i % 20 = 3 RETURN collect({v: v})",
+    *(f"RETURN {expression}" for expression in EXPRESSIONS),
+]
+
+
+@pytest.mark.parametrize(
+    ("step", "first"),
+    [
+        (37, 0),
+        pytest.param(5, 1, marks=pytest.mark.extended),
+        pytest.param(1, 0, marks=pytest.mark.slow),
+    ],
+)
+@pytest.mark.parametrize("use", USES)
+def test_columns_give_what_single_values_give(use, step, first):
+    for source in SOURCES[(first + USES.index(use)) % step :: step]:
+        check(f"{source} {use}")
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_the_radix_sort_is_stable(seed):
+    rng = np.random.default_rng(seed)
+    choices = [
+        [True, False],
+        [5],
+        [0, -1, 2**63 - 1, -(2**63)],
+        [0.0, -0.0, -np.inf, -1.5, -2.0, 1e300],
+    ]
+    keys = [rng.choice(choices[each], 700) for each in rng.permutation(4)[: seed + 1]]
+    assert (stable_order(keys) == np.lexsort(keys[::-1])).all()
+
+
+def test_a_few_rows_do_not_keep_the_elements_of_their_chunk():
+    lists = ListVector.of_elements(np.full(1_000, 2), Vector.of(Kind.INT, range(2_000)))
+    assert lists.take(np.array([7])).table.elements.to_list() == [14, 15]
