@@ -488,7 +488,7 @@ class Databases:
         self.suspended: set[int] = set()
         self.damage_error = damage_error  # for a suspended one, by its number
         self.restored_count = 0
-        # Each with the log index of the next one, while a leader keeps them (``kept_views.py``).
+        # Each with the log index of the next one, while they are kept (``kept_views.py``).
         self.replaced_views: deque[tuple[Database, View, int]] | None = None
         self.open: dict[Database, None] = {}  # an ordered set
         self.branched: dict[Database, None] = {}  # likewise, those that have had branches

@@ -264,7 +264,7 @@ class Executor:
             self.prepare(context)
         if context.unanswered is not None:
             return self._lock
-        common = None if short else self._common_view(context)
+        common = None if short or transaction.statements else self._common_view(context)
         if not transaction.may_write:
             if common is not None or transaction.work is None:
                 transaction.view = common or transaction.view

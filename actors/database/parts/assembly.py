@@ -9,11 +9,11 @@ from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.parts.exchange import Exchange
 from rayft.actors.database.parts.helper import Helper
 from rayft.actors.database.parts.relay import Readers, Relay
-from rayft.actors.database.parts.states import States
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.rpc.part_notes import PartNote
 from rayft.actors.database.rpc.peer_messages import SendNote
 from rayft.actors.database.state_machine.host import Host
+from rayft.actors.database.state_machine.kept_views import KeptViews
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.graph.cypher.runtime.budget import SharedMemory
 
@@ -24,6 +24,7 @@ def server_exchange(
     runtime: Runtime,
     threads: PartThreads,
     replica: Replica,
+    views: Callable[[], KeptViews],
     host: Host,
     memory: Callable[[], SharedMemory],
     readers: Readers,
@@ -38,8 +39,7 @@ def server_exchange(
         lambda peer, note: host.post(SendNote(peer, note)),
         runtime.clock,
     )
-    states = States(lambda: replica, lambda _: replica.applied_index, runtime.clock)
-    helper = Helper(runtime, threads, states, host.submit, memory, relay.send)
+    helper = Helper(runtime, threads, views, host.submit, memory, relay.send)
     exchange: Exchange = Exchange(runtime, threads, helper, relay.send, relay.has_helpers, 0)
     return exchange, relay
 
@@ -47,11 +47,11 @@ def server_exchange(
 def reader_exchange(
     runtime: Runtime,
     threads: PartThreads,
-    states: States,
+    views: KeptViews,
     in_lane: Callable[[Task], None],
     memory: Callable[[], SharedMemory],
     send: Callable[[PartNote], None],
 ) -> Exchange:
     """A reader's end. It helps with one thread, since the other cores have readers, too."""
-    helper = Helper(runtime, threads.one(), states, in_lane, memory, send)
+    helper = Helper(runtime, threads.one(), lambda: views, in_lane, memory, send)
     return Exchange(runtime, threads, helper, send, lambda is_asked: True, 1)

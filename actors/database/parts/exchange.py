@@ -92,12 +92,12 @@ class Exchange:
         return self._newer_view(transaction) or transaction.view
 
     def _newer_view(self, transaction: OpenTransaction) -> View | None:
-        view, states = self._shared_view(transaction, True), self.helper.states
+        view, views = self._shared_view(transaction, True), self.helper.views()
         if view is None:
             return None
         number, in_lane = transaction.database.record.number, self.helper.in_lane
         own: SimpleQueue[Any] = SimpleQueue()
-        in_lane(lambda: own.put(states.watch(number)))
+        in_lane(lambda: own.put(views.watch(number)))
         poll = self._poll(transaction, 0, True)
         poll.wait(FAR_SECONDS)
         self._forget(poll)
@@ -105,12 +105,12 @@ class Exchange:
             applied = [own.get(timeout=FAR_SECONDS), *(a.applied for a in poll.answers.values())]
             if (index := max(applied)) <= view.index:
                 return None
-            in_lane(partial(states.find, number, index, own.put))
+            in_lane(partial(views.find, number, index, own.put))
             for _ in range(int(FAR_SECONDS / _LOOK_SECONDS)):
                 with suppress(Empty):
-                    root = own.get(timeout=_LOOK_SECONDS)
-                    return None if root is None else View(root, index)
-                in_lane(states.sweep)  # a follower puts entries off until it has another task
+                    found = own.get(timeout=_LOOK_SECONDS)
+                    return None if found is None else View(found.root, index)
+                in_lane(views.serve)  # a follower puts entries off until it has another task
         return None
 
     def _shared_view(self, transaction: OpenTransaction, is_asked: bool) -> View | None:

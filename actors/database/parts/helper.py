@@ -12,8 +12,8 @@ from functools import partial
 from typing import NoReturn
 
 from rayft.actors.base.logs import log
+from rayft.actors.database.execution.database import View
 from rayft.actors.database.execution.runtime import Runtime, Task
-from rayft.actors.database.parts.states import States
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.rpc.part_notes import (
     Address,
@@ -23,6 +23,7 @@ from rayft.actors.database.rpc.part_notes import (
     PartNote,
     RunPart,
 )
+from rayft.actors.database.state_machine.kept_views import KeptViews
 from rayft.graph.cypher.runtime.budget import QueryLimits, SharedMemory
 from rayft.graph.errors import GraphError
 from rayft.graph.remote_parts import run_task
@@ -60,12 +61,12 @@ class Helper:
         self,
         runtime: Runtime,
         threads: PartThreads,
-        states: States,
+        views: Callable[[], KeptViews],
         in_lane: Callable[[Task], None],
         memory: Callable[[], SharedMemory],
         send: Callable[[PartNote], None],
     ) -> None:
-        self.states, self.in_lane = states, in_lane
+        self.views, self.in_lane = views, in_lane
         self._runtime, self._threads, self._memory, self._send = runtime, threads, memory, send
         self._lock = threading.Lock()
         self._reads: dict[int, _Read] = {}
@@ -76,9 +77,9 @@ class Helper:
 
     def on_hold(self, sender: Address, hold: Hold, *, is_own: bool) -> None:
         """``is_own``: this process coordinates the read, and so needs no part sent."""
-        states, now = self.states, self._runtime.clock()
+        views, now = self.views(), self._runtime.clock()
         if self._threads.count and not hold.index:
-            self.in_lane(lambda: self._tell(sender, hold, states.watch(hold.database), 0))
+            self.in_lane(lambda: self._tell(sender, hold, views.watch(hold.database), 0))
             return
         with self._lock:
             read = known = self._reads.get(hold.read)
@@ -90,15 +91,15 @@ class Helper:
         read.hold, read.heard_at = hold, now
         if known is None:
             self.in_lane(
-                partial(states.find, hold.database, hold.index, partial(self._settle, read))
+                partial(views.find, hold.database, hold.index, partial(self._settle, read))
             )
             return
         if not read.is_settled:
-            self.in_lane(states.sweep)
+            self.in_lane(views.serve)
         self._answer(read)
 
-    def _settle(self, read: _Read, root: Root | None) -> None:
-        read.root, read.is_settled = root, True
+    def _settle(self, read: _Read, view: View | None) -> None:
+        read.root, read.is_settled = None if view is None else view.root, True
         self._answer(read)
 
     def _answer(self, read: _Read) -> None:
@@ -156,14 +157,12 @@ class Helper:
             read.is_dropped = True
 
     def sweep(self) -> None:
-        """Drop the reads whose coordinators are silent, and states that nobody asks for."""
+        """Drop the reads whose coordinators are silent."""
         since = self._runtime.clock() - SILENT_SECONDS
         with self._lock:
             silent = [number for number, read in self._reads.items() if read.heard_at < since]
         for number in silent:
             self.on_release(number)
-        if self.states.is_in_use:
-            self.in_lane(self.states.sweep)
 
 
 def _no_caller(owner: object) -> NoReturn:

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from rayft.actors.base.errors import DirectoryRefused
-from rayft.actors.database.execution.database import Database
 from rayft.actors.database.readers.heap_indexes import WithoutHeapIndexes, drop_heap_indexes
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.roots import StoredRoots
@@ -26,7 +25,6 @@ class LogFollower:
         self.replica = Replica()
         self._snapshots = snapshots
         self._checkpoint_index = 0
-        self._written_at: dict[int, int] = {}  # by database: its last write behind the checkpoint
 
     def open_checkpoint(self, index_max: int) -> bool:
         """Begin anew from a newer checkpoint, if there is one of at most ``index_max``.
@@ -48,7 +46,6 @@ class LogFollower:
         replica = Replica()
         replica.restore(meta, WithoutHeapIndexes(roots))
         self.replica, self._checkpoint_index = replica, meta.index
-        self._written_at = {}
         return True
 
     def apply(self, entries: Sequence[Entry]) -> None:
@@ -58,10 +55,5 @@ class LogFollower:
         for entry in entries:
             replica.apply(entry)
             for database in written:
-                self._written_at[database.record.number] = replica.applied_index
                 drop_heap_indexes(database.head)
             written.clear()
-
-    def unchanged_since(self, database: Database) -> int:
-        """An applied index since which a database has not been written."""
-        return self._written_at.get(database.record.number, self._checkpoint_index)

@@ -1,4 +1,7 @@
-"""Moves an explicit transaction from its reader to the leader, which goes on with its statement.
+"""Moves an explicit transaction from its reader to a server, which goes on with its statement.
+
+One in read mode goes to the reader's own server, which needs no majority for it. It goes to the
+leader only if that server lacks its state.
 
 The reader describes the transaction in its DECLINED reply, and the gateway copies that into a
 ``Begin``. So the description travels between versions: append new fields, with defaults.
@@ -69,13 +72,32 @@ def describe(context: RequestContext) -> Reply:
 def adopt(executor: Executor, kept: KeptViews, context: RequestContext, newest: View) -> None:
     """Begin the transaction that a ``Begin`` describes, and run its statement, in any thread."""
     request = context.request_as(Begin)
+    moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
+    if request.read_only:  # it has waited for its state in the state machine's thread
+        kept.find(moved.database, moved.index, partial(_adopt_read, executor, moved, context))
+        return
     if not newest.term or newest.term != request.term:
         executor.reply(context, context.reply(Status.NOT_LEADER, newest.term))
         return
-    moved, request.moved = msgpack.decode(request.moved, type=_Moved), b""
-    view = kept.at(context.database, moved.index)
+    if (view := kept.at(context.database, moved.index)) is not None and view.term != newest.term:
+        view = None
     is_short = view is not None and len(moved.statements) <= SHORT_STATEMENTS_MAX
     executor.scheduler.run(partial(_adopt, executor, moved, view, newest), context, is_short)
+
+
+def _adopt_read(
+    executor: Executor, moved: _Moved, context: RequestContext, kept: View | None
+) -> None:
+    transaction = context.transaction
+    assert transaction is not None, "the dispatcher has opened it"
+    if kept is None or context.database.record.number != moved.database:
+        executor.reply(context, context.reply(Status.DECLINED))
+        return
+    transaction.view, transaction.statements = View(kept.root, moved.index), 1
+    own = executor.context_of(transaction)
+    transaction.work = own.begin(kept.root, began=moved.began_ns, clock=own.runtime.now)
+    transaction.began_at -= moved.seconds
+    executor.run(context)
 
 
 def _adopt(

@@ -11,7 +11,7 @@ lacks its state. A later statement is refused by ``moving.describe``. Nothing wa
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from math import inf
@@ -27,10 +27,10 @@ from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.request_rules import accept, proceed, staleness_seconds
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.parts.assembly import reader_exchange
-from rayft.actors.database.parts.states import States
 from rayft.actors.database.parts.threads import NO_THREADS, PartThreads
 from rayft.actors.database.readers import messages, moving
 from rayft.actors.database.readers.board import Board
@@ -41,13 +41,12 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import (
-    ANY_STALENESS,
     Backup,
     Begin,
     ReadPart,
     Request,
-    StateRequest,
 )
+from rayft.actors.database.state_machine.kept_views import KeptViews
 from rayft.actors.database.storage.backup_file import LogPlace
 from rayft.actors.database.storage.damage import Keeper, UnderRepair
 from rayft.actors.database.storage.disk import Disk
@@ -109,10 +108,11 @@ class Reader(Keeper):
         self.follower = LogFollower(snapshots)
         self.allowed_bytes = 0  # of memory, as the server has last said
         runtime = replace(runtime, log_query=lambda fields: self._send(messages.Logged(fields)))
+        self._views = KeptViews(lambda: self.follower.replica, runtime.clock)
         self.parts = reader_exchange(
             runtime,
             part_threads,
-            States(lambda: self.follower.replica, self.follower.unchanged_since, runtime.clock),
+            self._views,
             lambda task: links.submit(task),
             lambda: self.executor.memory,
             lambda note: self._send(messages.Parts(note)),
@@ -191,20 +191,12 @@ class Reader(Keeper):
     def submit(self, caller: int, batch: Sequence[Request]) -> None:
         """Take the requests of a gateway, by its key, or of the server."""
         executor, now = self.executor, self._clock()
-        system = executor.databases.system
         for request in batch:
-            kind = type(request)
-            if kind is requests.Release:
-                if transaction := self._transactions.find(caller, request.transaction):  # type: ignore[attr-defined]
-                    self._transactions.close(transaction)
-                continue
-            deadline = now + executor.settings.seconds(request.timeout_ms)
-            statement = getattr(request, "statement", None)
-            context = RequestContext(caller, request, system, now, deadline, statement)
-            try:
-                _HANDLERS[kind](self, context)
-            except Exception as error:
-                executor.fail(context, error)
+            if (context := accept(executor, caller, request, now)) is not None:
+                try:
+                    self._following.add(self._waiting(context))
+                except Exception as error:
+                    executor.fail(context, error)
 
     def finish(self) -> float:
         """End a step of the lane. Returns the seconds after which another one is wanted, or 0."""
@@ -225,48 +217,21 @@ class Reader(Keeper):
         """End the transactions of a gateway whose connection has ended."""
         self._transactions.close_clients(gateway)
 
-    def _open(self, context: RequestContext) -> None:
-        request = context.request_as(StateRequest)
-        allowed = request.staleness_ms_max if request.read_only else 0
-        if type(request) is Backup or allowed == ANY_STALENESS:
-            seconds = inf
-        else:
-            default = self.executor.settings.staleness_seconds_max or inf
-            seconds = default if allowed < 0 else allowed / 1000
-        bookmark = request.bookmark if request.read_only else 0
-        self._transactions.open(context)
-        self._following.add(Waiting(context, self._begin, seconds, bookmark))
-
-    def _open_part(self, context: RequestContext) -> None:
-        self._transactions.open(context)
-        index = context.request_as(ReadPart).index
-        self._following.add(Waiting(context, self._begin, 0.0, index))
-
-    def _resume(self, context: RequestContext) -> None:
-        """Have a request of an open transaction wait, so that it meets a revoked right."""
-        request: Any = context.request
-        if type(request) is requests.Pull or type(request) is requests.Discard:
-            transaction = self._transactions.cursor(context.gateway, request.cursor).transaction
-        elif (found := self._transactions.find(context.gateway, request.transaction)) is None:
-            raise self._transactions.why_gone(context.gateway, request.transaction)
-        else:
-            transaction = found
-        context.transaction, context.database = transaction, transaction.database
-        transaction.running, transaction.used_at = request, context.received
+    def _waiting(self, context: RequestContext) -> Waiting:
+        """The state that a request needs. All wait for one, so that they meet a revoked right."""
+        request, transaction = context.request, context.transaction
+        if type(request) is Begin or type(request) is Backup:
+            self._transactions.open(context)
+            seconds = staleness_seconds(context, self.executor.settings)
+            return Waiting(context, self._begin, seconds, request.bookmark * request.read_only)
+        if type(request) is ReadPart:
+            self._transactions.open(context)
+            return Waiting(context, self._begin, 0.0, request.index)
+        if context.gateway == SERVER:
+            return Waiting(context, self._answer_server)
         # In write mode the leader would run the statement, which knows of all changes.
-        is_strict = transaction.may_write and type(request) is requests.Run
-        self._following.add(Waiting(context, self._go_on, 0.0 if is_strict else None))
-
-    def _roll_back(self, context: RequestContext) -> None:
-        identity = context.request_as(requests.Rollback).transaction
-        context.transaction = self._transactions.find(context.gateway, identity)
-        self.executor.reply(context, context.reply())
-
-    def _cancel(self, context: RequestContext) -> None:
-        self._transactions.close_clients(context.gateway, context.request.connection)
-
-    def _inform(self, context: RequestContext) -> None:
-        self._following.add(Waiting(context, self._answer_server))
+        is_strict = transaction and transaction.may_write and type(request) is requests.Run
+        return Waiting(context, self._go_on, 0.0 if is_strict else None)
 
     def _answer_server(self, context: RequestContext, _: bool) -> None:
         """Answer what the server has been asked, and has allowed, for this reader's part."""
@@ -312,7 +277,7 @@ class Reader(Keeper):
         replica, request = self.follower.replica, context.request
         if type(request) is ReadPart:
             is_same = context.database.record.number == request.number
-            if not is_same or self.follower.unchanged_since(context.database) > request.index:
+            if not is_same or replica.unchanged_since(context.database) > request.index:
                 return False
         return (
             context.position is None
@@ -337,18 +302,12 @@ class Reader(Keeper):
 
     def _go_on(self, context: RequestContext, has_state: bool) -> None:
         executor, request, transaction = self.executor, context.request, context.transaction
-        assert transaction is not None, "it was found"
         try:
             executor.guard.check(request)
-            if isinstance(request, requests.Pull | requests.Discard):
-                executor.pull(context, self._transactions.cursor(context.gateway, request.cursor))
+            if not proceed(executor, context):
                 return
+            assert transaction is not None, "``proceed`` has found it"
             transaction.check_not_aborted()
-            executor.guard.check_same_user(request, transaction.request)
-            if type(request) is requests.Commit:
-                assert transaction.view is not None, "it has begun"
-                executor.reply(context, context.reply(Status.DONE, transaction.view.index))
-                return
             is_fit = self._prepare(context, transaction)
         except Exception as error:
             executor.fail(context, error)
@@ -377,7 +336,8 @@ class Reader(Keeper):
         """Decline a statement that has lacked memory, a thread or an index, as a server may not."""
         reply = context.failure(error)
         has_lacked = context.prepared is not None and reply.head.startswith(_TRANSIENT)
-        return self._decline(context) if has_lacked else reply
+        # A server would look for the database by its name, and might find its successor.
+        return self._decline(context) if has_lacked and context.database.is_available else reply
 
     def _decline(self, context: RequestContext) -> Reply | None:
         """The reply that declines a statement; None if it was sent, and leaves results open."""
@@ -473,6 +433,7 @@ class Reader(Keeper):
         self._following.sweep(tick.committed)
         self._transactions.sweep(now)
         self.parts.helper.sweep()
+        self._views.sweep({})
         executor.query_log.sweep(now)
         self._report_held(now)
         memory, databases = executor.memory, self.follower.replica.databases
@@ -498,18 +459,3 @@ def _follow_directory(database: Database, databases: Databases) -> None:
     if database.record is not databases.system.record and not _belongs(database, databases):
         record = databases.directory.numbered(database.record.number)
         database.record, database.dropped = record or database.record, record is None
-
-
-_HANDLERS: dict[type[Request], Callable[[Reader, RequestContext], None]] = {
-    requests.Begin: Reader._open,
-    requests.Backup: Reader._open,
-    requests.ReadPart: Reader._open_part,
-    requests.Run: Reader._resume,
-    requests.Pull: Reader._resume,
-    requests.Discard: Reader._resume,
-    requests.Commit: Reader._resume,
-    requests.Rollback: Reader._roll_back,
-    requests.Cancel: Reader._cancel,
-    requests.ShowTransactions: Reader._inform,
-    requests.Terminate: Reader._inform,
-}

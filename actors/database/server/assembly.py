@@ -429,6 +429,7 @@ class Assembly(Keeper):
             self._around,
             self._around.part_threads if has_graph else NO_THREADS,
             self.replica,
+            lambda: self.machine.kept_views,
             self,
             lambda: self.executor.memory,
             lambda only_ready: self.fleet.part_takers(only_ready),

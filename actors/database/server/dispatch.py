@@ -35,9 +35,10 @@ from rayft.actors.database.databases.directory import (
 )
 from rayft.actors.database.execution import running_transactions
 from rayft.actors.database.execution.backup import Backups
-from rayft.actors.database.execution.context import UNBOUND, OpenTransaction, RequestContext
+from rayft.actors.database.execution.context import UNBOUND, RequestContext
 from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.failures import failure, write_in_read_mode
+from rayft.actors.database.execution.request_rules import accept, proceed
 from rayft.actors.database.past.space import limit_of, used_bytes
 from rayft.actors.database.past.states import State
 from rayft.actors.database.readers.fleet import Fleet
@@ -95,18 +96,12 @@ class Dispatcher:
 
     def submit(self, gateway: int, batch: Sequence[Request]) -> None:
         """Dispatch the requests of one message from a gateway, in their order."""
-        executor, system = self._executor, self._machine.replica.databases.system
+        executor = self._executor
         now = executor.runtime.clock()
         replies = []
         for request in batch:
-            if type(request) is requests.Release:  # it needs no right, and has no reply
-                if transaction := self._transactions.find(gateway, request.transaction):
-                    self._transactions.close(transaction)
-                continue
-            deadline = now + executor.settings.seconds(request.timeout_ms)
-            statement = getattr(request, "statement", None)
-            context = RequestContext(gateway, request, system, now, deadline, statement)
-            if (reply := self._dispatch(context)) is not None:
+            context = accept(executor, gateway, request, now)
+            if context is not None and (reply := self._dispatch(context)) is not None:
                 replies.append((context, reply))
         reads, writes, self._reads, self._writes = self._reads, self._writes, [], []
         if replies:
@@ -120,8 +115,6 @@ class Dispatcher:
         request: Any = context.request
         kind = type(request)
         try:
-            if kind in _IN_TRANSACTION:  # first, so that a refusal closes it, too
-                context.transaction = self._transactions.find(context.gateway, request.transaction)
             self._executor.guard.check(request)
             if kind in _IN_DATABASE:
                 self._bind(context)
@@ -227,43 +220,9 @@ class Dispatcher:
         self._executor.prepare(context)
         return context.bound is not None and context.bound.writes
 
-    def _resume(self, context: RequestContext, identity: int) -> OpenTransaction:
-        """Look up the open transaction that a request continues, or raise ``GraphError``."""
-        transaction = context.transaction
-        if transaction is None or transaction.view is None:
-            raise self._transactions.why_gone(context.gateway, identity)
-        self._executor.guard.check_same_user(context.request, transaction.request)
-        transaction.running, context.database = context.request, transaction.database
-        return transaction
-
-    def _run(self, context: RequestContext) -> None:
-        self._resume(context, context.request_as(requests.Run).transaction)
-        self._executor.run(context)
-
-    def _commit(self, context: RequestContext) -> Reply | None:
-        commit = context.request_as(requests.Commit)
-        transaction = self._resume(context, commit.transaction)
-        if commit.metadata and isinstance(transaction.request, requests.Begin):
-            transaction.request.metadata = commit.metadata
-        transaction.run()
-        bound, record = transaction.bound, transaction.database.record
-        if bound is not None and not self._executor.binder.holds(bound, record):
-            self._executor.guard.check_rights(commit, record, tuple(transaction.rights))
-        if transaction.view is not None and not transaction.needs_log():
-            return context.reply(Status.DONE, transaction.view.index)
-        self._write(context)
-        return None
-
-    def _cancel(self, context: RequestContext) -> None:
-        self._transactions.close_clients(context.gateway, context.request.connection)
-
-    def _pull(self, context: RequestContext) -> None:
-        assert isinstance(context.request, (requests.Pull, requests.Discard))
-        cursor = self._transactions.cursor(context.gateway, context.request.cursor)
-        context.transaction, cursor.transaction.running = cursor.transaction, context.request
-        cursor.transaction.used_at, context.database = context.received, cursor.transaction.database
-        cursor.transaction.run()
-        self._executor.pull(context, cursor)
+    def _go_on(self, context: RequestContext) -> None:
+        if proceed(self._executor, context):
+            (self._write if context.statement is None else self._executor.run)(context)
 
     def _read_part(self, context: RequestContext) -> None:
         """Run a request's query in another transaction's view, possibly another gateway's."""
@@ -549,7 +508,6 @@ def _own_bytes(branch: Database | None) -> int:
     return own_bytes(shared, branch.recent_root())
 
 
-_IN_TRANSACTION = {requests.Run, requests.Commit, requests.Rollback}
 _READS_A_GRAPH = (requests.Begin, requests.Backup)
 _IN_DATABASE = {
     requests.Begin,
@@ -563,12 +521,10 @@ _IN_DATABASE = {
 # A handler returns the reply, or None if the request is answered later or not at all.
 _HANDLERS: dict[type[Request], Callable[[Dispatcher, RequestContext], Reply | None]] = {
     requests.Begin: Dispatcher._begin,
-    requests.Run: Dispatcher._run,
-    requests.Pull: Dispatcher._pull,
-    requests.Discard: Dispatcher._pull,
-    requests.Commit: Dispatcher._commit,
-    requests.Rollback: lambda _, context: context.reply(),
-    requests.Cancel: Dispatcher._cancel,
+    requests.Run: Dispatcher._go_on,
+    requests.Pull: Dispatcher._go_on,
+    requests.Discard: Dispatcher._go_on,
+    requests.Commit: Dispatcher._go_on,
     requests.Outcome: Dispatcher._outcome,
     requests.Settle: Dispatcher._write,
     requests.ReadPart: Dispatcher._read_part,

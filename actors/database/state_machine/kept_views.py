@@ -1,23 +1,28 @@
-"""The earlier views that a leader keeps, so that readers' transactions can go on with them.
+"""Finds a database's view as of a log index, in a replica that goes on applying entries.
 
-A transaction that has begun in a reader comes to the leader when it writes (``readers/moving.py``).
-Most do so within milliseconds, and find their view among those that were replaced since the sweep
-before the last. Readers name the others (``ViewsWanted``), again and again while they are open.
-Nothing is kept in a cluster without readers, or while memory is short.
+A transaction that leaves its reader needs one (``readers/moving.py``), and so do the parts of
+another process's read (``parts/helper.py``). A later index is waited for. An earlier one is found
+
+* if the database has not been written since;
+* among the *recent* views. A leader keeps those while the cluster has readers, since it has made
+  them anyway. Other replicas need a fork for each, and keep them only for a *watched* database;
+* among the *named* views, which readers ask for again and again while their transactions are open.
+
+Nothing is kept while nobody asks.
 """
 
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
+from functools import partial
 from math import inf
 
 from rayft.actors.base import limits
 from rayft.actors.database.execution.database import Database, View
-from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.graph.errors import CorruptionError
+from rayft.graph.errors import GraphError
 
 __all__ = ["KeptViews"]
 
@@ -25,68 +30,107 @@ __all__ = ["KeptViews"]
 RECENT_VIEWS_MAX = 128
 # A server repeats what it wants twice a second.
 WANTED_SECONDS = 3.0
+# A watch, and a wait for an index, end after so long.
+WAIT_SECONDS = 1.0
+WAITS_MAX = 256
+
+_Then = Callable[[View | None], None]
 
 
 class KeptViews:
-    """Any thread may call ``at``. The rest belongs to the state machine's thread."""
+    """Any thread may call ``at``. The rest belongs to the thread that applies the log.
 
-    def __init__(self, replica: Replica, executor: Executor) -> None:
-        self._replica = replica
-        self._memory = executor.memory
-        self._clock = executor.runtime.clock
+    ``replica`` gives the replica, which in a reader is another one after each checkpoint.
+    """
+
+    def __init__(self, replica: Callable[[], Replica], clock: Callable[[], float]) -> None:
+        self._replica, self._clock = replica, clock
         self._wanted_until = -inf
         self._swept_index = 0
-        # By database and log index, with the time at which each is dropped.
+        # All three have the times at which they end.
         self._named: dict[tuple[Database, int], tuple[View, float]] = {}
+        self._watches: dict[int, float] = {}
+        self._waits: list[tuple[int, int, _Then, float]] = []
 
     def at(self, database: Database, index: int) -> View | None:
-        """This leader's view of a database as of an applied log index; None if it is not kept."""
-        replica, view = self._replica, database.leader_view
-        if view is None or view.index > self._unchanged_since(view, index):
-            recent = (replica.databases.replaced_views or deque()).copy()
-            found = (v for of, v, end in recent if of is database and v.index <= index < end)
-            view = next(found, None) or self._named.get((database, index), (None,))[0]
-        return view if view is not None and view.term == replica.leading_term else None
+        """A view as of an applied index, if it is a leader's newest one or is kept."""
+        replica, view = self._replica(), database.leader_view
+        if view is not None and min(view.index, replica.unchanged_since(database)) <= index:
+            return view
+        recent = (replica.databases.replaced_views or deque()).copy()
+        found = (v for of, v, end in recent if of is database and v.index <= index < end)
+        return next(found, None) or self._named.get((database, index), (None,))[0]
 
-    def _unchanged_since(self, view: View, index: int) -> float:
-        """``index``, or infinity if the view is its database's first one of a term with that index.
+    def find(self, number: int, index: int, then: _Then) -> None:
+        """Give ``then`` a database's view as of an index, now or soon; None if there is none."""
+        if index <= self._replica().applied_index:
+            then(self._view(number, index))
+        elif len(self._waits) >= WAITS_MAX:
+            then(None)
+        else:
+            self._waits.append((number, index, then, self._clock() + WAIT_SECONDS))
+            self._replica().listen(self.serve)
 
-        A database gets that view at its first use, which may be later than ``index``.
-        """
-        first = self._replica.databases.system.leader_view
-        return inf if view.version == 1 and first is not None and first.index <= index else index
+    def _view(self, number: int, index: int) -> View | None:
+        replica = self._replica()
+        if (database := replica.databases.get(number)) is not None and database.is_available:
+            with suppress(GraphError):
+                return replica.view_if_unchanged(database, index) or self.at(database, index)
+        return None
+
+    def watch(self, number: int) -> int:
+        """Keep a database's views for a moment, from the index that this returns."""
+        self._watches[number] = self._clock() + WAIT_SECONDS
+        self.serve()
+        return self._replica().applied_index
 
     def want(self, views: Iterable[tuple[int, int]]) -> None:
         """Keep recent views for a while, and those of these databases' numbers and log indexes."""
-        replica, until = self._replica, self._clock() + WANTED_SECONDS
-        if not replica.leading_term or not self._memory.can_spare(0):
-            return
-        self._wanted_until = until
-        if replica.databases.replaced_views is None:
-            replica.databases.replaced_views = deque(maxlen=RECENT_VIEWS_MAX)
+        self._wanted_until = self._clock() + WANTED_SECONDS
+        self._recent()
         for number, index in views:
-            database = replica.databases.get(number)
-            if database is None or index > replica.applied_index:
-                continue
-            with suppress(CorruptionError):
-                replica.take_lead(database)
-            has_room = len(self._named) < limits.TRANSACTIONS_MAX
-            if (has_room or (database, index) in self._named) and (
-                view := self.at(database, index)
-            ):
-                self._named[database, index] = view, until
+            if (database := self._replica().databases.get(number)) is not None:
+                self.find(number, index, partial(self._name, (database, index)))
 
-    def sweep(self, now: float, oldest: dict[Database, int]) -> None:
+    def _name(self, key: tuple[Database, int], view: View | None) -> None:
+        if view is not None and (key in self._named or len(self._named) < limits.TRANSACTIONS_MAX):
+            self._named[key] = view, self._wanted_until
+
+    def _recent(self) -> deque[tuple[Database, View, int]]:
+        databases = self._replica().databases
+        if databases.replaced_views is None:
+            databases.replaced_views = deque(maxlen=RECENT_VIEWS_MAX)
+        return databases.replaced_views
+
+    def serve(self) -> None:
+        """Keep the watched views of the applied index, and end the waits that can be."""
+        replica, now = self._replica(), self._clock()
+        applied = replica.applied_index
+        self._watches = {number: end for number, end in self._watches.items() if now < end}
+        for number in self._watches:
+            recent, view = self._recent(), self._view(number, applied)
+            if view and not view.term and (database := replica.databases.get(number)):
+                recent.append((database, view, applied + 1))
+        waits, self._waits = self._waits, []
+        for number, index, then, end in waits:
+            if index > applied and now < end:
+                self._waits.append((number, index, then, end))
+            else:
+                then(self._view(number, index) if index <= applied else None)
+        replica.listen(self.serve if self._watches or self._waits else None)
+
+    def sweep(self, oldest: dict[Database, int], *, has_room: bool = True) -> None:
         """Drop the views whose time is up, and lower ``oldest`` to the versions of the others."""
-        replica, recent = self._replica, self._replica.databases.replaced_views
-        if recent is None:
-            return
-        if now > self._wanted_until or not (replica.leading_term and self._memory.can_spare(0)):
+        self.serve()
+        replica, now = self._replica(), self._clock()
+        if not has_room or (now > self._wanted_until and not self._watches):
             replica.databases.replaced_views, self._named = None, {}
             return
-        while recent and recent[0][2] <= self._swept_index:
+        recent = self._recent()
+        while recent and recent[0][2] <= self._swept_index and not self._watches:
             recent.popleft()
         self._swept_index = replica.applied_index
         self._named = {key: kept for key, kept in self._named.items() if kept[1] > now}
         for (database, _), (view, _) in self._named.items():
-            oldest[database] = min(view.version, oldest.get(database, view.version))
+            if replica.leads_in(view.term):
+                oldest[database] = min(view.version, oldest.get(database, view.version))

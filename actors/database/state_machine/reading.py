@@ -30,9 +30,10 @@ from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.request_rules import staleness_seconds
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import ANY_STALENESS, Backup
+from rayft.actors.database.rpc.requests import Backup
 from rayft.actors.database.state_machine.events import ReadRequest
 from rayft.actors.database.state_machine.freshness import Freshness
 from rayft.actors.database.state_machine.host import Host
@@ -91,7 +92,8 @@ class Reading:
         request: Any = context.request
         if not request.read_only or request.linearizable:
             return type(request) is Backup
-        return _staleness_ms_max(context) != 0 or not self._replica.leading_term
+        allowed = staleness_seconds(context, self._executor.settings)
+        return allowed > 0 or not self._replica.leading_term
 
     # ----------------------------------------------------------------- on the leader
 
@@ -199,8 +201,9 @@ class Reading:
         waiting, self._too_old = self._too_old, []
         since, question = -inf, 0
         for number, context in waiting:
-            linearizable = _is_linearizable(context)
-            not_before = -inf if linearizable else self._not_before(context)
+            allowed = staleness_seconds(context, self._executor.settings)
+            linearizable = not allowed
+            not_before = -inf if linearizable else context.received - allowed
             if linearizable and leads:
                 to_confirm.append(context)
             elif freshness.confirmed >= number if linearizable else freshness.since >= not_before:
@@ -214,13 +217,6 @@ class Reading:
             self._confirm(to_confirm)
         if self._too_old and not freshness.ask(since, question):
             self._refuse_stale(self._too_old)
-
-    def _not_before(self, context: RequestContext) -> float:
-        """The time up to which acknowledged writes must be visible to a request."""
-        allowed = _staleness_ms_max(context)
-        if allowed == ANY_STALENESS:
-            return -inf
-        return context.received - (self._seconds_max() if allowed < 0 else allowed / 1000)
 
     def _seconds_max(self) -> float:
         return self._executor.settings.staleness_seconds_max or inf
@@ -325,17 +321,6 @@ def _bookmark(context: RequestContext) -> int:
     """The log index that a request's view must include; 0 if the leader serves it anyway."""
     request: Any = context.request
     return request.bookmark if request.read_only or type(request) is Backup else 0
-
-
-def _staleness_ms_max(context: RequestContext) -> int:
-    request: Any = context.request
-    # A backup says of which log index it is, and is wanted most when a majority is lost.
-    is_any = type(request) is Backup and context.position is None
-    return ANY_STALENESS if is_any else request.staleness_ms_max
-
-
-def _is_linearizable(context: RequestContext) -> bool:
-    return _staleness_ms_max(context) == 0
 
 
 def _is_late(context: RequestContext, now: float) -> bool:

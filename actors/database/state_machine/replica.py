@@ -126,6 +126,8 @@ class Replica:
         self.archived = LogArchived(0, 0)
         self.standby: Reports = {}  # never changed in place
         self._led: dict[Database, None] = {}  # those that this leader has used in its term
+        self._restored_at = 0  # the index of the snapshot that it has begun with
+        self._written_at: dict[int, int] = {}  # by database: the index of its last write since
         self._fragments: list[bytes] = []
         # The caller applies the entries up to this index in a row, and reads no graph between
         # them, except after a command that is no transaction.
@@ -166,10 +168,14 @@ class Replica:
             database.ids,
         )
 
-    def newest_root(self, database: Database) -> Root:
-        """A database's graph as of ``applied_index``, also between entries that are gathered."""
+    def unchanged_since(self, database: Database) -> int:
+        """An index since which a database has not been written. It rises before a new view."""
+        return self._written_at.get(database.record.number, self._restored_at)
+
+    def view_if_unchanged(self, database: Database, index: int) -> View | None:
+        """A database's committed view, if it has not been written since an applied index."""
         self._apply_gathered()
-        return database.view()
+        return self.committed_view(database) if self.unchanged_since(database) <= index else None
 
     def listen(self, listener: Callable[[], None] | None) -> None:
         """Have one function called after each entry from now on, or none."""
@@ -235,6 +241,7 @@ class Replica:
         self._end_fragments()
         speculation = self.pending.popleft()
         for database, (root, version) in speculation.views.items():
+            self._written_at[database.record.number] = entry.index
             database.set_view(root, version, entry.index, entry.term)
             self.databases.written(database, root)
         self.outcomes.record(speculation.ids, entry.index)
@@ -304,6 +311,7 @@ class Replica:
                 return
             except DamageError:
                 self.databases.suspend(database)
+        self._written_at[database.record.number] = self.applied_index
         for encoded in write_sets if database.parent is not None else ():
             database.skip(decode_logged(encoded))
 
@@ -317,6 +325,7 @@ class Replica:
 
     def _show_head(self, database: Database) -> None:
         """Make a database's head its committed graph, after an entry of another leader."""
+        self._written_at[database.record.number] = self.applied_index
         database.set_view_to_head()
         self.databases.written(database, database.head)
 
@@ -400,7 +409,10 @@ class Replica:
             change = self._without_missing_branches(change)
         for number in change.dropped:
             self._led.pop(self._numbered(number), None)
+            self._written_at.pop(number, None)
             self.pasts.end(number)
+        for record in change.stored:  # it may be new, or a branch that begins anew
+            self._written_at[record.number] = self.applied_index
 
         def origin() -> Root | None:
             if not change.as_of or change.stored[0].parent is None:
@@ -650,7 +662,8 @@ class Replica:
         self._fragments.clear()
         self.staged.clear()
         self.restore_parts.restore(roots)
-        self.applied_index = meta.index
+        self.applied_index = self._restored_at = meta.index
+        self._written_at = {}
         self.applied_term = meta.term
         self.cluster_id = meta.cluster_id
         self.format = meta.log_format

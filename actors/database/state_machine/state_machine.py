@@ -84,7 +84,7 @@ class StateMachine:
         self.host = host
         self._clock = runtime.clock
         self.reading = Reading(replica, executor, host)
-        self.kept_views = KeptViews(replica, executor)
+        self.kept_views = KeptViews(lambda: replica, self._clock)
         self.writer = Writer(replica, executor, host)
         self.own_writes = OwnWrites(replica, executor, self.writer)
         self.expiry = Expiry(replica, executor, self.own_writes, self.writer.long_writes)
@@ -302,7 +302,7 @@ class StateMachine:
         for database in oldest:
             database.locks.sweep(now)
         databases = self.replica.databases
-        self.kept_views.sweep(now, oldest)
+        self.kept_views.sweep(oldest, has_room=self.executor.memory.can_spare(0))
         databases.forget_conflicts(oldest)
         self.close_idle(now)
 
@@ -331,14 +331,13 @@ class StateMachine:
             self.reading.on_leader_index(note)
         elif isinstance(note, EmptyEntryWanted):
             self.writer.extend_log(note.index)
-        elif isinstance(note, ViewsWanted):
+        elif isinstance(note, ViewsWanted) and self.executor.memory.can_spare(0):
             self.kept_views.want(note.views)
 
     def want_views(self, wanted: ViewsWanted) -> None:
-        """Have the leader, which may be this server, keep views for this server's readers."""
-        if self.replica.soft_state.leader == self.host.server_id:
-            self.kept_views.want(wanted.views)
-        else:
+        """Have this server and the leader keep views for this server's readers."""
+        self.on_peer_note(self.host.server_id, wanted)
+        if self.replica.soft_state.leader != self.host.server_id:
             self._tell_leader(wanted)
 
     def ask_for_entry(self, index: int) -> None:

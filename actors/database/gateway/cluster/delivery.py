@@ -274,7 +274,7 @@ class Delivery:
             reply: Reply = yield ask
         except ServerLost:
             if request.id in reader.running:
-                suspects.note_death(request, reader.id, self._clock())
+                suspects.note_death(request, reader.id, self._clock(), reader.running[request.id])
             raise
         finally:
             seconds = self._clock() - reader.running.pop(request.id, inf)
@@ -405,8 +405,8 @@ class Delivery:
         self._check_not_terminated(request)
         if isinstance(lost, AnswerLost) or 0 < term <= self.view.vacant_term:
             return False
-        death = server, term or self.view.lost_at.get(server)  # the same for all that it had
-        self._suspects.note_death(request, death, self._clock())
+        if lost.incarnation:
+            self._suspects.note_death(request, (server, lost.incarnation), self._clock())
         return True
 
     def _silence(self, server: int, term: int) -> str:

@@ -29,6 +29,7 @@ __all__ = [
     "REFUSED",
     "ROWS_LOST",
     "STALE",
+    "STATE_GONE",
     "TERMINATED",
     "TIMED_OUT",
     "UNKNOWN_CHANGE",
@@ -90,6 +91,10 @@ ISOLATED = (
     "Nothing was done; use another server."
 )
 TERMINATED = "The transaction was terminated. Nothing of it was done."
+STATE_GONE = (
+    "This transaction has to go on at its server, which no longer has the state on which it began. "
+    "Nothing of it was done; run it again."
+)
 READER_LOST = (
     "The reader process that ran this query has ended, and another one is being started. Nothing "
     "of the transaction was done; run it again in a moment."

@@ -248,6 +248,8 @@ class Router:
         if self._waiting.get(identity) is waiting:
             del self._waiting[identity]
             waiting.server.waiting -= 1
+            if isinstance(result, ServerLost):
+                result.incarnation = waiting.server.introduction.incarnation
             waiting.resume(result)
 
     def fail(self, request: Request, error: Exception | None = None) -> None:

@@ -49,6 +49,8 @@ Steps: TypeAlias = Generator[Step, Any, T]
 class ServerLost(Exception):
     """The server died, or lost the leadership, before it answered."""
 
+    incarnation = 0  # of the process that had the request; 0 if the request was never sent
+
 
 class AnswerLost(ServerLost):
     """The server has answered, and its answer is lost."""

@@ -11,6 +11,7 @@ when a server has answered it.
 from __future__ import annotations
 
 from collections.abc import Hashable
+from math import inf
 
 from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.bolt import status as codes
@@ -36,18 +37,18 @@ class Suspects(dict[int, tuple[Hashable, float]]):
         "that it calls, before you run it again."
     )
 
-    def note_death(self, request: Request, death: Hashable, now: float) -> None:
+    def note_death(self, request: Request, death: Hashable, now: float, began: float = inf) -> None:
         """Note that a request's server has died, and that nothing of the request was done.
 
-        ``death`` is equal for all requests that were under way at one death. Raises ``GraphError``
-        if it is not the first one under this statement.
+        ``death`` stands for the process. Raises ``GraphError`` if another one had died under this
+        statement before the request ``began`` to run. Readers end together with their server.
         """
         statement = _statement_of(request)
         if statement is None:
             return
         key = hash((statement.query, statement.parameters))
         first, noted_at = self.get(key, (death, now))
-        if first != death and now - noted_at < REMEMBERED_SECONDS:
+        if first != death and noted_at <= began and now - noted_at < REMEMBERED_SECONDS:
             raise GraphError(self.refusal, code=codes.STATEMENT_EXECUTION_FAILED)
         self.pop(key, None)
         self[key] = death, now

@@ -3,7 +3,7 @@
 Every statement of the graph runs in a ``Transaction``. The server hears of the transaction with its
 first statement. An autocommit transaction has no other, and that request commits it, too.
 
-A transaction begins in a reader if one takes it, and moves to the leader with the first statement
+A transaction begins in a reader if one takes it, and moves to a server with the first statement
 that the reader declines (``readers/DESIGN.md``).
 
 The gateway keeps no rows. A ``Result`` only says where the next ones are, so a slow client holds
@@ -22,13 +22,14 @@ from rayft.actors.base.errors import NotDone, NotLeader
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import Client
-from rayft.actors.database.gateway.cluster.delivery import READER_GRACE_SECONDS, Delivery
+from rayft.actors.database.gateway.cluster.delivery import READER_GRACE_SECONDS, Answer, Delivery
 from rayft.actors.database.gateway.cluster.readers import opening_of
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.session.failures import RequestFailed, leader_switched, rows_lost
 from rayft.actors.database.gateway.session.options import own_metadata
-from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
+from rayft.actors.database.rpc.replies import ANSWERS, SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import (
+    ANY_STALENESS,
     Backup,
     Begin,
     Commit,
@@ -123,7 +124,7 @@ class Transaction:
                 self._opening = 0
             if reply.status is not Status.DECLINED:
                 return Result(self._checked(reply), request.id, self.server)
-            reply = yield from self._move_to_leader(statement, reply)
+            reply = yield from self._leave_reader(statement, reply)
             return Result(reply, self.begin.id, self.server)
         except RequestFailed as error:
             if error.detail != CHANGES_CATALOG or not self.begin.read_only:
@@ -136,12 +137,21 @@ class Transaction:
         begin.catalog_only = True
         return (yield from self.run(statement))
 
-    def _move_to_leader(self, statement: Statement, declined: Reply) -> Steps[Reply]:
-        """Go on at the leader with a statement that the transaction's reader has declined."""
-        begin = self.begin
+    def _leave_reader(self, statement: Statement, declined: Reply) -> Steps[Reply]:
+        """Go on at a server with a statement that the transaction's reader has declined."""
+        begin, delivery = self.begin, self._delivery
+        reader = delivery.readers.get(self.server)
         self.forget()
         self._left, self.server = self.server if declined.rows else 0, 0
         begin.first_id, begin.moved = begin.id, declined.body
+        if begin.read_only and reader is not None:
+            begin.statement, begin.timeout_ms = statement, self._ms_left()
+            begin.staleness_ms_max, begin.bookmark = ANY_STALENESS, declined.index
+            server = reader.introduction.server_id
+            if (reply := (yield from self._ask(begin, server))).status in ANSWERS:
+                return self._begun(Answer(reply, server, 0))
+            if not delivery.view.serving_leader:
+                raise RequestFailed(codes.OUTDATED, error_texts.STATE_GONE)
         begin.read_only, begin.catalog_only = False, begin.read_only
         return (yield from self.open(statement))
 
@@ -160,6 +170,10 @@ class Transaction:
                 answer = yield from delivery.write(self._client, begin)
             else:
                 answer = yield from delivery.read(self._client, begin, away=away)
+        return self._begun(answer)
+
+    def _begun(self, answer: Answer) -> Reply:
+        begin, delivery = self.begin, self._delivery
         begin.statement, begin.moved = None, b""  # they may be large
         self.server = answer.server
         self.database = self._checked(answer.reply).database or DEFAULT_DATABASE

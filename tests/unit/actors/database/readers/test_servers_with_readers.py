@@ -20,6 +20,7 @@ from rayft.actors.database.databases.changes import (
     CreateBranch,
     CreateDatabase,
     DropDatabase,
+    IfTaken,
     encode_change,
 )
 from rayft.actors.database.gateway.cluster import readers as choosing
@@ -808,3 +809,81 @@ def test_readers_run_the_parts_of_a_dataset_while_they_have_its_state(size: int)
     whole.start(whole.steps.rollback()).result()
     with pytest.raises(RequestFailed):
         _part_of(whole, cluster, server, 0)
+
+
+# --- The same outcome as without readers ----------------------------------------------------------
+
+SEARCH = "CALL db.index.fulltext.queryNodes('words', '77') YIELD node RETURN count(node)"
+LOCAL = {"read_only": True, "staleness_ms_max": requests.ANY_STALENESS}
+
+
+@pytest.mark.usefixtures("every_read_is_long")
+def test_a_first_read_does_not_go_on_in_the_database_that_replaces_its_own() -> None:
+    cluster, server = filled()
+    change = encode_change(CreateDatabase("shop", if_taken=IfTaken.REPLACE))
+    cluster.ask(requests.ChangeDatabases, change=change)
+    (reader,) = cluster.readers(server)
+    reader.threads.stalled = True
+    pending = cluster.begin(server, database="shop").send(COUNT)
+    cluster.settle()
+    cluster.ask(requests.ChangeDatabases, change=change)
+    cluster.pass_time(0.1)
+    reader.threads.stalled = False
+    assert code_of(pending.result) == codes.DATABASE_UNAVAILABLE
+
+
+@pytest.mark.parametrize("leads", [False, True])
+@pytest.mark.parametrize("is_written", [False, True])
+def test_a_local_transaction_searches_without_a_majority(leads: bool, is_written: bool) -> None:
+    cluster, leader = filled(3)
+    cluster.write("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]")
+    cluster.pass_time(0.3)
+    server = leader if leads else follower_of(cluster)
+    transaction = begun(cluster, server, COUNT, **LOCAL)
+    cluster.pass_time(0.2)
+    if is_written:
+        cluster.write("CREATE (:N {text: '77'})")
+    for other in set(cluster.servers.values()) - {server}:
+        die(cluster, other)
+    cluster.pass_time(4.0)
+    assert transaction.run(SEARCH) == [[1]] and transaction.run(COUNT) == [[300]]
+    assert transaction.steps.server == server.id and transaction.commit()
+
+
+@pytest.mark.parametrize("has_leader", [False, True])
+def test_a_state_that_its_own_server_has_passed_is_only_at_the_leader(has_leader: bool) -> None:
+    cluster, leader = filled(3)
+    cluster.write("CREATE FULLTEXT INDEX words FOR (n:N) ON EACH [n.text]")
+    server = follower_of(cluster)
+    transaction = begun(cluster, server, COUNT, **LINEARIZABLE)
+    cluster.write("CREATE (:N {text: '77'})")
+    in_server(cluster, server, SEARCH, **LOCAL, bookmark=leader.core.commit_index)
+    if has_leader:
+        assert transaction.run(SEARCH) == [[1]] and transaction.steps.server == leader.id
+    else:
+        die(cluster, leader)
+        assert code_of(transaction.run, SEARCH) == codes.OUTDATED
+
+
+def die(cluster: ReaderCluster, server: Server) -> None:
+    server.die()
+    for router in cluster.routers.values():
+        router.lose(router.view.servers[server.id].introduction)
+
+
+@pytest.mark.usefixtures("every_read_is_long")
+@pytest.mark.parametrize("readers", [0, 4])
+def test_one_death_under_a_read_in_both_modes_counts_once(readers: int) -> None:
+    cluster, server = filled(3, readers=readers)
+    cluster.pass_time(1.0)
+    server.machine.executor.scheduler._run_long = lambda task: None
+    for reader in cluster.readers(server):
+        reader.threads.stalled = True
+    reads = []
+    for mode in ({}, LINEARIZABLE) * 2:
+        reads.append(cluster.begin(server, **mode).send(COUNT))
+        cluster.pass_time(0.1)
+    for reader in cluster.readers(server):  # a gateway may hear of these first
+        reader.stop()
+    die(cluster, server)
+    assert [rows_of(read.result().reply) for read in reads] == [[[300]]] * 4

@@ -1,0 +1,97 @@
+"""The rules for the requests of transactions, which are the same in a server and in a reader.
+
+A server calls ``accept`` and ``proceed`` in a row. A reader applies its server's log in between.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from typing import Any
+
+from rayft.actors.database.execution.context import RequestContext
+from rayft.actors.database.execution.executor import Executor
+from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.rpc.requests import (
+    ANY_STALENESS,
+    Backup,
+    Begin,
+    Cancel,
+    Commit,
+    Discard,
+    Pull,
+    Release,
+    Rollback,
+    Run,
+)
+
+__all__ = ["accept", "proceed", "staleness_seconds"]
+
+
+def accept(executor: Executor, gateway: int, request: Any, now: float) -> RequestContext | None:
+    """Give a request its deadline, and the transaction that it continues. None: it is dealt with.
+
+    Ending a transaction needs no right, and so is done at once.
+    """
+    kind, transactions = type(request), executor.transactions
+    if kind is Release:
+        if transaction := transactions.find(gateway, request.transaction):
+            transactions.close(transaction)
+        return None
+    if kind is Cancel:
+        transactions.close_clients(gateway, request.connection)
+        return None
+    deadline = now + executor.settings.seconds(request.timeout_ms)
+    statement = getattr(request, "statement", None)
+    context = RequestContext(gateway, request, executor.databases.system, now, deadline, statement)
+    if kind is Run or kind is Commit or kind is Rollback:
+        context.transaction = transactions.find(gateway, request.transaction)
+    if kind is Rollback:
+        executor.reply(context, context.reply())
+        return None
+    return context
+
+
+def proceed(executor: Executor, context: RequestContext) -> bool:
+    """Go on with a Run, Pull, Discard or Commit that has passed ``Guard.check``.
+
+    Returns whether it is left to the caller, as a statement and a commit that needs the log are.
+    Raises ``GraphError``.
+    """
+    request: Any = context.request
+    kind, transaction, cursor = type(request), context.transaction, None
+    if kind is Pull or kind is Discard:
+        cursor = executor.transactions.cursor(context.gateway, request.cursor)
+        transaction = context.transaction = cursor.transaction
+    elif transaction is None or transaction.view is None:
+        raise executor.transactions.why_gone(context.gateway, request.transaction)
+    else:
+        executor.guard.check_same_user(request, transaction.request)
+    transaction.running, transaction.used_at = request, context.received
+    context.database = transaction.database
+    if kind is Run:
+        return True
+    transaction.run()
+    if cursor is not None:
+        executor.pull(context, cursor)
+        return False
+    if request.metadata and isinstance(transaction.request, Begin):
+        transaction.request.metadata = request.metadata
+    bound, record = transaction.bound, transaction.database.record
+    if bound is not None and not executor.binder.holds(bound, record):
+        executor.guard.check_rights(request, record, tuple(transaction.rights))
+    if transaction.view is None or transaction.needs_log():
+        return True
+    executor.reply(context, context.reply(index=transaction.view.index))
+    return False
+
+
+def staleness_seconds(context: RequestContext, settings: QuerySettings) -> float:
+    """How old the state may be on which a request begins. 0 asks for a linearizable read."""
+    request: Any = context.request
+    # A backup says of which log index it is, and is wanted most when a majority is lost.
+    if type(request) is Backup and context.position is None:
+        return inf
+    allowed: int = request.staleness_ms_max if request.read_only or type(request) is Backup else 0
+    if allowed < 0:
+        return settings.staleness_seconds_max or inf
+    return inf if allowed == ANY_STALENESS else allowed / 1000
