@@ -17,6 +17,9 @@ Offsets are one more than rows: value *i* begins at the one and ends at the next
 little-endian. ``valid`` is null if there is no null among the values; else it has a bit for each
 row. The lowest bit of a byte comes first. That is how Apache Arrow lays out its arrays, so a client
 that wants these has nothing to convert. Neither side needs Arrow for it.
+
+Date-times are of kind 0, which every release of the handle reads. They have ``valid`` even without
+a null if their list has the layout of ``date_time_lists.py``.
 """
 
 from __future__ import annotations
@@ -31,12 +34,14 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Date
 
+from rayft.bolt.date_time_lists import DateTimeList, pack_date_times, unpack_date_times
 from rayft.bolt.errors import PackStreamError
 from rayft.bolt.framing import frame
 from rayft.bolt.hydration import graph_hook, packer_for
 from rayft.bolt.limits import RESULTS
-from rayft.bolt.packstream import Structure, unpack
+from rayft.bolt.packstream import unpack
 from rayft.bolt.versions import Dialect
+from rayft.graph.values.temporal.vector import DAY, TemporalType, TemporalVector
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = [
@@ -50,6 +55,9 @@ __all__ = [
 
 COLUMNS_TAG = 0x72
 _UNIX_EPOCH_ORDINAL = 719_163
+_HEAD = bytes((0xB2, COLUMNS_TAG))
+# How a column of kind 0 begins, and the bytes of a list's size after each marker that has any.
+_VALUES_HEAD, _SIZE_BYTES = b"\x93\x00", {0xD4: 1, 0xD5: 2, 0xD6: 4}
 _OFFSET_MAX = 2**31 - 1
 
 
@@ -83,15 +91,29 @@ _OF_VECTOR = {
 
 def encode_columns(columns: Sequence[Vector | list[Any]], count: int, dialect: Dialect) -> bytes:
     """Encode rows as one framed COLUMNS message. Raises ``EncodingError``."""
-    fields = (count, [_encode(column, count) for column in columns])
-    return frame(packer_for(dialect).pack(Structure(COLUMNS_TAG, fields)))
+    pack = packer_for(dialect).pack
+    nulls = pack([None] * len(columns))
+    parts = [_HEAD, pack(count), nulls[: len(nulls) - len(columns)]]  # the head of a list
+    for column in columns:
+        if isinstance(column, TemporalVector) and (packed := pack_date_times(column, dialect)):
+            parts += [_VALUES_HEAD, pack(_bits(~column.null_mask())), packed]
+        else:
+            parts.append(pack(_encode(column, count)))
+    return frame(b"".join(parts))
 
 
 def _encode(column: Vector | list[Any], count: int) -> list[Any]:
+    if isinstance(column, TemporalVector) and column.type is TemporalType.DATE:
+        days = column.cells[:, DAY] * ~column.null_mask()
+        return [ColumnKind.DATE, _bits(column.present), _data(ColumnKind.DATE, days)]
     if isinstance(column, Vector):
         kind = _OF_VECTOR.get(column.kind)
         if kind is not None:
-            return [kind, _bits(column.valid), _data(kind, column.data)]
+            # What lies under a null may be the value of another row, which was not asked for.
+            data = column.data
+            if column.valid is not None:
+                data = np.where(column.valid, data, data.dtype.type(0))
+            return [kind, _bits(column.valid), _data(kind, data)]
         column = column.data.tolist()
     kinds = set(map(type, column))
     nulls = type(None) in kinds
@@ -188,6 +210,8 @@ class WireColumn:
 
     def values(self) -> list[Any]:
         """Decode the column to a list of Python values."""
+        if isinstance(self.parts[0], DateTimeList):
+            return self.parts[0].values()
         if self.kind is ColumnKind.VALUES:
             found: list[Any] = self.parts[0]
             return found
@@ -231,15 +255,27 @@ def row_count(body: bytes) -> int:
 
 def decode_columns(body: bytes, dialect: Dialect) -> tuple[int, list[WireColumn]]:
     """Decode an unframed COLUMNS message to (rows, columns). Raises ``PackStreamError``."""
-    hook = graph_hook(dialect)
-
-    def columns_hook(tag: int, fields: list[Any]) -> Any:
-        return Structure(tag, tuple(fields)) if tag == COLUMNS_TAG else hook(tag, fields)
-
-    message, end = unpack(body, 0, RESULTS, columns_hook)
-    if type(message) is not Structure or len(message.fields) != 2 or end != len(body):
+    count, at = unpack(body, len(_HEAD), RESULTS)
+    marker = body[at] if at < len(body) else 0
+    if not body.startswith(_HEAD) or (marker >> 4 != 9 and marker not in _SIZE_BYTES):
         raise PackStreamError("a COLUMNS message must be one structure of two fields")
-    count, columns = message.fields
-    return count, [
-        WireColumn(ColumnKind(kind), count, valid, tuple(parts)) for kind, valid, *parts in columns
-    ]
+    size = body[at + 1 : at + 1 + _SIZE_BYTES.get(marker, 0)]
+    at, columns = at + 1 + len(size), []
+    for _ in range(int.from_bytes(size) if size else marker & 15):
+        column, at = _decode(body, at, count, dialect)
+        columns.append(column)
+    if at != len(body):
+        raise PackStreamError("a COLUMNS message must be one structure of two fields")
+    return count, columns
+
+
+def _decode(body: bytes, start: int, count: int, dialect: Dialect) -> tuple[WireColumn, int]:
+    """The column at ``start``, and its end."""
+    if body.startswith(_VALUES_HEAD, start):
+        valid, at = unpack(body, start + len(_VALUES_HEAD), RESULTS)
+        if type(valid) is bytes:
+            present = np.unpackbits(np.frombuffer(valid, np.uint8), bitorder="little")[:count]
+            if (found := unpack_date_times(body, at, present.view(np.bool_), dialect)) is not None:
+                return WireColumn(ColumnKind.VALUES, count, valid, (found,)), at + len(found.packed)
+    (kind, valid, *parts), end = unpack(body, start, RESULTS, graph_hook(dialect))
+    return WireColumn(ColumnKind(kind), count, valid, tuple(parts)), end

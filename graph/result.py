@@ -71,7 +71,7 @@ class Result(Struct, eq=False):
     def next_vectors(self, rows: int) -> VectorBatch:
         """The rows that ``chunks`` would give next, or more of them, but about ``rows`` at most.
 
-        Columns of booleans, numbers and strings are vectors where the engine has them as such.
+        Columns of booleans, numbers, strings and dates are vectors where the engine has such.
         Raises ``StopIteration`` at the end, and what ``chunks`` raises.
         """
         return next(self._batches) if self.vectors is None else self.vectors(rows)

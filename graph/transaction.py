@@ -47,6 +47,8 @@ from rayft.graph.storage.write_set import Counters, WriteSet
 from rayft.graph.storage.writes.growth import growth_bytes
 from rayft.graph.values.references import materialise_column
 from rayft.graph.values.temporal.values import Moment
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.vector import Chunk, Kind
 
 if TYPE_CHECKING:
@@ -549,7 +551,7 @@ class _Cursor:
             columns = [chunk.columns[name] for name in self._fields]
             return chunk.length, [
                 column
-                if column.kind in _PLAIN
+                if column.kind in _PLAIN or (type(column) is TemporalVector and is_ordinary(column))
                 else materialise_column(column, self._root, self._check)
                 for column in columns
             ]

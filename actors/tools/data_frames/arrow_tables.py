@@ -26,6 +26,7 @@ from rayft.actors.tools.data_frames.arrow_types import (
 )
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.bolt.columns import ColumnKind, WireColumn
+from rayft.bolt.date_time_lists import DateTimeList
 from rayft.graph.values import NumberVector
 
 __all__ = ["ArrowColumns"]
@@ -47,7 +48,7 @@ class ArrowColumns:
 
     def __init__(self, names: Sequence[str], types: Sequence[Any] = ()) -> None:
         self._names = names
-        # Each column has arrays, and lists of values that are not converted yet.
+        # Each column has arrays, and values or received date-times that are not converted yet.
         self._pieces: list[list[Any]] = [[] for _ in names]
         self.types = list(types) or [pa.null() for _ in names]
         self.rows = 0
@@ -108,7 +109,7 @@ class ArrowColumns:
 def _from_wire(column: WireColumn) -> Any:
     """Wrap a received column's buffers in an Arrow array, or return its values as a list."""
     if column.kind is ColumnKind.VALUES:
-        return column.values()
+        return column if isinstance(column.parts[0], DateTimeList) else column.values()
     buffers = [None if part is None else pa.py_buffer(part) for part in column.parts]
     valid = None if column.valid is None else pa.py_buffer(column.valid)
     if column.kind is ColumnKind.FLOATS:
@@ -131,6 +132,8 @@ _WIRE_TYPES = {
 def _type_of_piece(piece: Any) -> Any:
     if isinstance(piece, list):
         return infer_type(piece)
+    if isinstance(piece, WireColumn):
+        return pa.timestamp("us", "UTC" if piece.parts[0].is_zoned else None)
     if piece.null_count == len(piece):
         return pa.null()
     if piece.type != _WHOLE:
@@ -142,6 +145,11 @@ def _type_of_piece(piece: Any) -> Any:
 def _fitted(piece: Any, kind: Any) -> Any:
     if isinstance(piece, list):
         return _array(piece, kind)
+    if isinstance(piece, WireColumn):
+        if not pa.types.is_timestamp(kind):
+            return _array(piece.values(), kind)
+        buffers = [pa.py_buffer(piece.valid), pa.py_buffer(piece.parts[0].microseconds)]
+        return pa.Array.from_buffers(kind, piece.count, buffers)
     if piece.type == kind:
         return piece
     if piece.type == _WHOLE and kind == _REAL:

@@ -104,7 +104,7 @@ class Heap:
         self.retired = False  # it has forgotten ``codes``, so equal strings may have two numbers
         self.written = self.adopted = HeapBlocks()
         # What ``temporal_cells.py`` keeps for the values that are objects.
-        self.records: tuple[ObjectArray, npt.NDArray[Any], npt.NDArray[Any]] | None = None
+        self.records: tuple[int, npt.NDArray[Any], npt.NDArray[Any]] | None = None
 
     def retire(self) -> None:
         """Free the dictionary of strings, to make room for the heap that replaces this one."""

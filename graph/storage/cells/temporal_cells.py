@@ -2,7 +2,8 @@
 
 Their bytes (``value_codec.py``) have the fields at fixed places, and the time zone last. So the
 values become the rows of a matrix of bytes, in which each field is a column. Write sets and pages
-have those bytes. A heap's values that are not stored yet are encoded when they are first read.
+have those bytes. A heap keeps them beside the objects that are not stored yet: at once for a
+column of cells, and otherwise when they are first read.
 """
 
 from __future__ import annotations
@@ -44,7 +45,7 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.temporal.zone_offsets import local_offsets
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["decoded_cells", "encoded_cells", "temporal_cells"]
+__all__ = ["add_temporals", "decoded_cells", "encoded_cells", "temporal_cells"]
 
 Bytes = npt.NDArray[np.uint8]
 
@@ -83,7 +84,28 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
 
 def encoded_cells(vector: Vector) -> bytes | None:
     """The bytes of all values, end to end; None unless they are many dates or times of one zone."""
-    if not isinstance(vector, TemporalVector) or len(vector) < _VALUES_MIN:
+    if not isinstance(vector, TemporalVector) or (records := _encoded(vector)) is None:
+        return None
+    if vector.present is None:
+        return records.tobytes()
+    is_kept, nulls = np.ones(records.shape, np.bool_), ~vector.present
+    is_kept[nulls, 1:], records[nulls, 0] = False, _NULL
+    return records[is_kept].tobytes()
+
+
+def add_temporals(heap: Heap, vector: TemporalVector) -> IntArray:
+    """Append values without nulls to a heap, and return their numbers."""
+    numbers, encoded = heap.add_alike(vector.data), _encoded(vector)
+    _, first, objects = heap.parts()
+    if encoded is not None and encoded.shape[1] <= _RECORD_BYTES and numbers[0] >= first:
+        records, lengths = _kept_records(heap, first, len(objects))
+        records[numbers - first, : encoded.shape[1]] = encoded
+        lengths[numbers - first] = encoded.shape[1]  # last, because other threads read meanwhile
+    return numbers
+
+
+def _encoded(vector: TemporalVector) -> Bytes | None:
+    if len(vector) < _VALUES_MIN:
         return None
     zone, *others = vector.zones
     # The bytes of other zones have each value's offset.
@@ -98,11 +120,7 @@ def encoded_cells(vector: Vector) -> bytes | None:
         numbers = vector.cells[:, column] + UNIX_EPOCH_ORDINAL * (column == DAY)
         records[:, start : start + size] = numbers.astype(f"<i{size}")[:, None].view(np.uint8)
         start += size
-    if vector.present is None:
-        return records.tobytes()
-    is_kept = np.ones(records.shape, np.bool_)
-    is_kept[nulls, 1:], records[nulls, 0] = False, _NULL
-    return records[is_kept].tobytes()
+    return records
 
 
 def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, int] | None:
@@ -180,13 +198,15 @@ def _zones(
 def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
     """The bytes of each value, filled up with zeros; None if one cannot be temporal."""
     pages, first, objects = heap.parts()
+    if numbers.min() >= first:
+        return _newest(heap, first, objects, numbers - first)
     order = None if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
     ascending = numbers if order is None else numbers[order]
     parts: list[tuple[slice, Bytes]] = []
     start = 0
     while start < len(numbers):
         if ascending[start] >= first:
-            stop, part = len(numbers), _newest(heap, objects, ascending[start:] - first)
+            stop, part = len(numbers), _newest(heap, first, objects, ascending[start:] - first)
         else:
             page = pages[bisect_right(pages, ascending.item(start), key=attrgetter("first")) - 1]
             stop = int(ascending.searchsorted(page.first + page.count))
@@ -201,13 +221,22 @@ def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
     return records
 
 
-def _newest(heap: Heap, objects: ObjectArray, places: IntArray) -> Bytes | None:
-    """The records of values that the heap has as objects."""
+def _kept_records(heap: Heap, first: int, count: int) -> tuple[Bytes, Bytes]:
+    """Room for ``count`` records from the number ``first`` on, and their lengths; 0 if unknown."""
     kept = heap.records
-    if kept is None or kept[0] is not objects:
-        shape = len(objects), _RECORD_BYTES
-        kept = heap.records = objects, np.zeros(shape, np.uint8), np.zeros(len(objects), np.uint8)
-    _, records, lengths = kept
+    if kept is not None and kept[0] == first and len(kept[2]) >= count:
+        return kept[1:]
+    records, lengths = np.zeros((count, _RECORD_BYTES), np.uint8), np.zeros(count, np.uint8)
+    if kept is not None and kept[0] == first:
+        lengths[: len(kept[2])] = kept[2]  # first, because other threads write meanwhile
+        records[: len(kept[2])] = kept[1]
+    heap.records = first, records, lengths
+    return records, lengths
+
+
+def _newest(heap: Heap, first: int, objects: ObjectArray, places: IntArray) -> Bytes | None:
+    """The records of values that the heap has as objects."""
+    records, lengths = _kept_records(heap, first, len(objects))
     missing = distinct(places[lengths[places] == 0])
     if len(missing):
         values = objects[missing].tolist()
@@ -221,5 +250,5 @@ def _newest(heap: Heap, objects: ObjectArray, places: IntArray) -> Bytes | None:
             return None
         records[missing] = np.array(encoded, f"S{_RECORD_BYTES}")[:, None].view(np.uint8)
         lengths[missing] = list(map(len, encoded))  # last, because other threads read meanwhile
-    found: Bytes = records.take(places, axis=0)[:, : lengths[places].max()]
+    found: Bytes = records.take(places, axis=0)[:, : lengths.take(places).max()]
     return found

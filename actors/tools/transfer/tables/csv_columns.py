@@ -33,6 +33,8 @@ from rayft.actors.tools.transfer.typed_text import (
     text_of,
     type_of,
 )
+from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
+from rayft.graph.values.temporal.vector_parse import parsed_cells
 from rayft.graph.values.vector import Kind, Vector
 
 __all__ = ["ESCAPED", "NATIVE", "Column", "is_type", "parse_header"]
@@ -89,6 +91,9 @@ class Column:
         if isinstance(cells, TypedCells):
             if self.type in (NATIVE, _TYPE_OF_KIND.get(cells.vector.kind)) and not self.escaped:
                 return cells.vector, {}
+            vector = cells.vector
+            if isinstance(vector, TemporalVector) and vector.type is _DATED.get(self.type):
+                return vector, {}
             cells = list(cells)
         text = joined(cells)
         kinds = {str} if text is not None else set(map(type, cells)) - {NoneType}
@@ -99,6 +104,9 @@ class Column:
             if self.type in ("string", NATIVE) and not self.escaped:
                 return Vector(Kind.STRING, np.array(cells, dtype=object)), {}
             found = _plain_numbers(cells, text, self.type, self.reading)
+            if self.type in _DATED:
+                texts, in_utc = [cell or None for cell in cells], self.reading.timezone == "Z"
+                found = parsed_cells(texts, _DATED[self.type], "T ", in_utc=in_utc)
             if found is not None:
                 return found, {}
             # Columns repeat their values, and most types take long to read.
@@ -169,6 +177,11 @@ _TYPE_OF_KIND: Final = {
     Kind.INT: "long",
     Kind.FLOAT: "double",
     Kind.STRING: "string",
+}
+_DATED: Final = {
+    "date": TemporalType.DATE,
+    "localdatetime": TemporalType.LOCAL_DATETIME,
+    "datetime": TemporalType.ZONED_DATETIME,
 }
 # The same days recur in every block of a table.
 _parse_recurring: Final = lru_cache(maxsize=50_000)(parse_scalar)

@@ -1,0 +1,105 @@
+"""Reads a column of dates or date-times in the usual form of ISO 8601, without an object for each.
+
+Texts of one length become the rows of a matrix of bytes, in which each field has fixed columns.
+Any other form, and any mistake, is left to the parser of single values, which defines the results.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from itertools import compress
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.values.temporal.values import NANOS_PER_SECOND, fixed_zone
+from rayft.graph.values.temporal.vector import OFFSET, ZONE, TemporalType, TemporalVector
+from rayft.graph.values.temporal.vector_fields import first_day
+from rayft.graph.values.text_vector import distinct_codes
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["parsed_cells"]
+
+# Fewer texts are sooner read one by one.
+_TEXTS_MIN = 32
+_FORM = re.compile(
+    r"(?P<year>\d{4})-(?P<month>\d\d)-(?P<day>\d\d)"
+    r"(?:(?P<gap>.)(?P<hour>\d\d):(?P<minute>\d\d)"
+    r"(?::(?P<second>\d\d)(?:\.(?P<fraction>\d{1,9}))?)?"
+    r"(?P<zone>Z|(?P<sign>[+-])(?P<hours>\d\d)(?::?(?P<minutes>\d\d))?)?)?"
+)
+_RANGES = {
+    "year": (1, 9999),
+    "month": (1, 12),
+    "day": (1, 31),
+    "hour": (0, 23),
+    "minute": (0, 59),
+    "second": (0, 59),
+    "fraction": (0, NANOS_PER_SECOND - 1),
+    "hours": (0, 17),
+    "minutes": (0, 59),
+}
+
+
+def parsed_cells(
+    texts: Sequence[str | None], type: TemporalType, gaps: str = "T", *, in_utc: bool = False
+) -> TemporalVector | None:
+    """The texts as values of ``type``; None unless they are many, and all of the usual form.
+
+    One of ``gaps`` stands before a time. ``in_utc``: a date-time without a zone is in UTC.
+    """
+    if len(texts) < _TEXTS_MIN:
+        return None
+    lengths = np.array([-1 if text is None else len(text) for text in texts])
+    cells, present = np.zeros((len(texts), 4), np.int64), lengths >= 0
+    for length in set(lengths[present].tolist()):
+        alike: list[Any] = list(compress(texts, (lengths == length).tolist()))
+        form = _FORM.fullmatch(alike[0])
+        if form is None or not _fits(form, type, gaps, in_utc):
+            return None
+        if (some := _cells("".join(alike), form)) is None:
+            return None
+        cells[lengths == length, :ZONE] = some
+    if not present.any():
+        return None
+    zones: tuple[Any, ...] = (None,)
+    if type is TemporalType.ZONED_DATETIME:
+        offsets, cells[present, ZONE] = distinct_codes(cells[present, OFFSET])
+        zones = tuple(map(fixed_zone, offsets.tolist()))
+    return TemporalVector(type, cells, None if present.all() else present, zones)
+
+
+def _fits(form: re.Match[str], type: TemporalType, gaps: str, in_utc: bool) -> bool:
+    if form["gap"] is None or type is TemporalType.DATE:
+        return form["gap"] is None and type is TemporalType.DATE
+    is_zoned = type is TemporalType.ZONED_DATETIME
+    return form["gap"] in gaps and (is_zoned if form["zone"] else in_utc or not is_zoned)
+
+
+def _cells(text: str, form: re.Match[str]) -> IntArray | None:
+    """Day, ticks and offset of texts that lie end to end; None unless all have the ``form``."""
+    if not text.isascii():
+        return None
+    matrix = np.frombuffer(text.encode(), np.uint8).reshape(-1, form.end())
+    digits = matrix - np.uint8(ord("0"))
+    is_right = np.where(digits[0] < 10, digits < 10, matrix == matrix[0])
+    signs = matrix[:, form.start("sign")]
+    if form["sign"]:
+        is_right[:, form.start("sign")] = (signs == ord("+")) | (signs == ord("-"))
+    if not is_right.all():
+        return None
+    fields = {}
+    for name, (low, high) in _RANGES.items():
+        start, stop = form.span(name)  # which is empty for a field that the form lacks
+        fields[name] = values = digits[:, start:stop] @ 10 ** np.arange(stop - start)[::-1]
+        if values.min() < low or values.max() > high:
+            return None
+    months = (fields["year"] - 1970) * 12 + fields["month"] - 1
+    days = first_day(months) + fields["day"] - 1
+    if (days >= first_day(months + 1)).any():
+        return None
+    ticks = (fields["hour"] * 3_600 + fields["minute"] * 60 + fields["second"]) * NANOS_PER_SECOND
+    ticks += fields["fraction"] * 10 ** (9 - len(form["fraction"] or ""))
+    offsets = fields["hours"] * 3_600 + fields["minutes"] * 60
+    return np.stack((days, ticks, np.where(signs == ord("-"), -offsets, offsets)), axis=1)

@@ -1,0 +1,88 @@
+"""Dates stay integers from the text of a file to a table of Arrow, with the values of objects."""
+
+from __future__ import annotations
+
+from unittest.mock import patch
+
+import numpy as np
+import pytest
+
+from rayft.actors.database.rpc.dialects import DIALECTS
+from rayft.actors.tools.data_frames.arrow_tables import ArrowColumns
+from rayft.actors.tools.transfer.tables.csv_columns import Column
+from rayft.actors.tools.transfer.typed_text import Reading
+from rayft.bolt.columns import decode_columns, encode_columns
+from rayft.bolt.date_time_lists import DateTimeList
+from rayft.bolt.hydration import graph_hook
+from rayft.bolt.packstream import unpack
+from rayft.graph.storage.cells import temporal_cells
+from rayft.graph.storage.cells.heap import Heap
+from rayft.graph.values.temporal.vector import TemporalVector, pack
+from rayft.graph.values.vector import Vector
+
+DIALECT = DIALECTS[9]
+USUAL = [
+    ("date", ["2024-02-29", "0001-01-01", "9999-12-31", None, ""]),
+    ("localdatetime", [None, "1969-12-31 23:59:59.999999999", "2024-01-01T00:00"]),
+    ("datetime", ["2024-03-31T02:30:00.120Z", "1900-01-01T10:00:00"]),
+    ("datetime", ["2024-01-01T10:00:00+05:30", "2024-01-01T10:00:00-00:30", None]),
+    ("datetime", ["2024-01-01 10:00:00.5-08", "2024-01-01T10:00+0100"]),
+]
+ODD = [
+    *("2023-02-29", "0000-01-01", "2024-13-01", "2024-01-00", "2024/01/02", "2024-01-0\u0661", "x"),
+    *("2024-01-01T24:00", "2024-01-01T10:60", "2024-01-01x10:00", "2024-01-01T10:00:00+19:00"),
+    *("2024-01-01T10:00:00,05:30", "2024-01-01T10:00:60", "2024-01-01T10:00Z", "2024-01-01"),
+]
+
+
+def without_objects():
+    return patch.object(TemporalVector, "_made", None)
+
+
+@pytest.mark.parametrize("zone", ["Z", "Europe/Paris"])
+@pytest.mark.parametrize(("kind", "texts"), USUAL)
+def test_a_column_of_a_file_is_read_as_its_single_cells_are(kind, texts, zone):
+    column = Column("at", type=kind, reading=Reading(timezone=zone))
+    assert zone != "Z" or isinstance(column.vector(texts * 20)[0], TemporalVector)
+    for odd in (None, *ODD):
+        (few, wrong), (many, errors) = (column.vector([odd, *texts * n]) for n in (1, 20))
+        assert (repr(many.to_list()[: len(few)]), errors) == (repr(few.to_list()), wrong)
+
+
+def table(*messages):
+    columns = ArrowColumns(["at", "n"])
+    for body in messages:
+        columns.add_columns(*decode_columns(body, DIALECT))
+    return columns.table()
+
+
+def message(column):
+    return encode_columns([column, list(range(len(column)))], len(column), DIALECT)[2:-2]
+
+
+NAMED = [f"2024-10-27T02:30+0{hours}:00[Europe/Paris]" for hours in (1, 2)]
+
+
+@pytest.mark.parametrize(("kind", "texts"), [*USUAL, ("datetime", NAMED)])
+def test_cells_reach_arrow_without_objects(kind, texts):
+    values = Column("at", type=kind).vector(texts)[0].to_list()
+    plain, text = message(values), message(["text"])
+    expected = table(plain)
+    with without_objects(), patch.object(DateTimeList, "values", None):
+        typed = message(pack(values))
+        assert table(typed) == expected
+    assert table(typed, text) == table(plain, text)
+    assert len({repr(decode_columns(m, DIALECT)[1][0].values()) for m in (typed, plain)}) == 1
+    # The handle of release 0.5.0 reads the columns as any other list.
+    lists = (unpack(body, 3, hook=graph_hook(DIALECT))[0][0][::2] for body in (typed, plain))
+    assert len(set(map(repr, lists))) == 1
+
+
+def test_the_first_read_of_a_written_column_encodes_no_value_again():
+    heap, column = Heap(), Column("at", type="date")
+    written = [column.vector([f"{2000 + i}-01-{day}" for i in range(50)])[0] for day in (10, 11)]
+    numbers = np.concatenate([temporal_cells.add_temporals(heap, each) for each in written])
+    with patch.object(temporal_cells, "encode_value", None):
+        assert (
+            temporal_cells.temporal_cells(heap, numbers).cells == Vector.concat(written).cells
+        ).all()
