@@ -22,7 +22,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any
 
 import ray
@@ -47,6 +47,7 @@ from rayft.actors.database.server.server_settings import ServerSettings
 from rayft.actors.database.storage.data_directory import DataDirectory
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.channel_ports import PeerPorts, channel_port
+from rayft.actors.launch.child import Child, process_of
 from rayft.actors.launch.discovery import Discovery
 from rayft.actors.launch.head_watch import HeadWatch
 from rayft.actors.launch.options import LaunchPlan, ServerPlan
@@ -88,17 +89,6 @@ _SERVER_GROUPS = {"control": 2, "peer": 1, "client": 1, "watch": 64}
 _GATEWAY_GROUPS = {"control": 2, "server": 1, "handle": 64, "watch": 64}
 
 
-@dataclass(slots=True)
-class _Child:
-    """A running server or gateway that this command has started."""
-
-    plan: ServerPlan
-    introduction: Introduction
-    watch: Any
-    born_at: float
-    restart: Any = None  # of a server: the call that returns when it is to be restarted
-
-
 class Supervisor:
     """Starts this command's servers and gateways, and replaces those that die.
 
@@ -127,8 +117,8 @@ class Supervisor:
         self._pid = os.getpid() if local else 0
         self._ground = ground
         self._head = head
-        self._servers: dict[int, _Child] = {}
-        self._gateways: dict[tuple[int, int], _Child] = {}  # by server id and process number
+        self._servers: dict[int, Child] = {}
+        self._gateways: dict[tuple[int, int], Child] = {}  # by server id and process number
         self._neighbours = Discovery(
             self._introductions, report, _endpoint_of(plan), _ports_of(plan)
         )
@@ -205,8 +195,7 @@ class Supervisor:
         """
         next_look = 0.0
         while not self.stopping.is_set() and self._ground():
-            children = {c.watch: c for c in self._children()}
-            children |= {c.restart: c for c in self._children() if c.restart is not None}
+            children = {call: c for c in self._children() for call in (c.watch, c.restart) if call}
             if not self.serves:
                 return  # all of them are retired
             done, _ = ray.wait(list(children), num_returns=1, timeout=0.5) if children else ([], [])
@@ -218,11 +207,12 @@ class Supervisor:
                     break
                 if reference is child.restart:
                     self._asked_to_restart(child)
-                else:
+                elif reference is child.watch:
                     self._ended(child)
             if time.monotonic() < next_look:
                 continue
             next_look = time.monotonic() + LEADER_SECONDS
+            self._kill_stalled_gateways(time.monotonic())
             leader = self._report_leader(leader)
             self.report_notice()
             if not self._search:
@@ -241,7 +231,7 @@ class Supervisor:
         """Whether all servers here have ended because they must not take part. ``run`` says why."""
         with self._lock:
             servers = list(self._servers.values())
-        return all(_verdict(child, 0) for child in servers)
+        return all(child.verdict(0) for child in servers)
 
     def wait_until_applied(self) -> None:
         """Wait until this command's servers can answer queries."""
@@ -303,16 +293,17 @@ class Supervisor:
     @property
     def serves(self) -> bool:
         """Whether there is a child to be stopped."""
-        return bool(self._children() or self._pending)
+        with self._lock:
+            return bool(self._servers or self._gateways or self._pending)
 
-    def _children(self) -> list[_Child]:
+    def _children(self) -> list[Child]:
         with self._lock:
             return [*self._servers.values(), *self._gateways.values()]
 
     def _introductions(self) -> list[Introduction]:
         return [child.introduction for child in self._children()]
 
-    def _take_gateways(self, server_id: int) -> list[_Child]:
+    def _take_gateways(self, server_id: int) -> list[Child]:
         """All processes of a server's gateway, which are not watched from now on."""
         return [self._gateways.pop(key) for key in list(self._gateways) if key[0] == server_id]
 
@@ -429,9 +420,9 @@ class Supervisor:
         with self._lock:
             known = [c.introduction for c in (*self._servers.values(), *self._gateways.values())]
             known = [k for k in known if self._key(k) != self._key(introduction)]
-            child = _Child(plan, introduction, handle.watch.remote(), time.monotonic())
+            child = Child(plan, introduction, process_of(introduction) if self._pid else None)
+            child.begin_watch()
             if introduction.kind == "server":
-                child.restart = handle.restart_wanted.remote()
                 self._servers[plan.member.server_id] = child
             else:
                 self._gateways[plan.member.server_id, plan.process] = child
@@ -442,15 +433,32 @@ class Supervisor:
 
     # ----------------------------------------------------------------- replacing
 
-    def _ended(self, child: _Child) -> None:
-        """Handle a child that has died, or has ended because it must not go on."""
-        verdict = _verdict(child, 1)
+    def _ended(self, child: Child) -> None:
+        """Handle a child that is out of reach, has died, or has ended because it must not go on."""
+        try:
+            verdict = ray.get(child.watch, timeout=1)
+        except RayError:
+            child.watch = child.restart = None
+            self._in_background(self._keep_or_replace, child)
+            return
         if verdict is None:
             self._replace(child)
         else:
             self._retire(child, verdict)
 
-    def _retire(self, child: _Child, verdict: dict[str, str]) -> None:
+    def _keep_or_replace(self, child: Child) -> None:
+        if child.is_found_again(self.stopping, self._report):
+            child.begin_watch()
+        elif not self.stopping.is_set() and any(one is child for one in self._children()):
+            self._replace(child)
+
+    def _kill_stalled_gateways(self, now: float) -> None:
+        for child in list(self._gateways.values()):
+            if child.is_stalled(now):
+                self._report(f"{child.name} does not answer, and is ended")
+                child.kill()
+
+    def _retire(self, child: Child, verdict: dict[str, str]) -> None:
         server_id = child.introduction.server_id
         self._report(f"server {server_id} has ended: {verdict['reason']}")
         self.verdicts[server_id] = verdict
@@ -460,14 +468,14 @@ class Supervisor:
             self._pending += 1
         self._in_background(self._end_retired, child, gateways)
 
-    def _end_retired(self, server: _Child, gateways: list[_Child]) -> None:
+    def _end_retired(self, server: Child, gateways: list[Child]) -> None:
         """End a retired server, and its gateways after their clients have finished."""
         ray.kill(server.introduction.handle)
         _end([], gateways, politely=True)
         with self._lock:
             self._pending -= 1
 
-    def _replace(self, dead: _Child) -> None:
+    def _replace(self, dead: Child) -> None:
         key = kind, server_id, process = self._key(dead.introduction)
         lived = time.monotonic() - dead.born_at
         deaths = 0 if lived > STABLE_UPTIME_SECONDS else self._deaths.get(key, 0)
@@ -532,7 +540,7 @@ class Supervisor:
 
     # ----------------------------------------------------------------- restarting
 
-    def _asked_to_restart(self, child: _Child) -> None:
+    def _asked_to_restart(self, child: Child) -> None:
         """Handle a server's request for a restart, unless the call ended by its death."""
         asked, child.restart = child.restart, None
         try:
@@ -551,7 +559,7 @@ class Supervisor:
             self._pending += 1 + len(gateways)
         self._in_background(self._renew, child, gateways)
 
-    def _renew(self, server: _Child, gateways: list[_Child]) -> None:
+    def _renew(self, server: Child, gateways: list[Child]) -> None:
         """Stop a server and its gateways gracefully, and start them again."""
         _end([server], gateways, politely=True)
         for gateway in gateways:
@@ -696,30 +704,20 @@ class Supervisor:
                 self._report(line)
 
 
-def _verdict(child: _Child, seconds: float) -> dict[str, str] | None:
-    """Why a child has ended for good; None if it runs, or has died."""
-    try:
-        verdict: dict[str, str] | None = ray.get(child.watch, timeout=seconds)
-    except RayError:
-        return None
-    return verdict
-
-
 def _reason(error: RayError) -> str:
     """An actor's error for the operator, without Ray's traceback if a disk has failed."""
     cause = getattr(error, "cause", None)
     return explain_disk_error(cause) if isinstance(cause, DiskFailure | OSError) else str(error)
 
 
-def _why_again(ended: _Child) -> str:
+def _why_again(ended: Child) -> str:
     """What an operator reads of a child that has ended, and that is started again."""
-    kind, server_id = ended.introduction.kind, ended.introduction.server_id
-    if kind == "server":
+    if ended.introduction.kind == "server":
         incarnation = ended.introduction.incarnation
         reason = DataDirectory.restart_reason(ended.plan.directory, incarnation)
         if reason:
-            return f"server {server_id} restarts: {reason}"
-    return f"{kind} {server_id} has died; starting it again"
+            return f"{ended.name} restarts: {reason}"
+    return f"{ended.name} has died; starting it again"
 
 
 def _endpoint_of(plan: LaunchPlan) -> str:
@@ -741,8 +739,8 @@ def _ports_of(plan: LaunchPlan) -> PeerPorts:
 
 
 def _end(
-    servers: list[_Child],
-    gateways: list[_Child],
+    servers: list[Child],
+    gateways: list[Child],
     *,
     politely: bool,
     gateway_seconds: float = GATEWAY_STOP_SECONDS_MAX,
@@ -760,6 +758,7 @@ def _end(
             ray.wait(calls, num_returns=len(calls), timeout=seconds)
     for child in (*servers, *gateways):
         ray.kill(child.introduction.handle)
+        child.kill()
 
 
 def _listing(ids: set[int]) -> str:

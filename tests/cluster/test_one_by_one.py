@@ -166,6 +166,20 @@ def test_a_killed_server_is_started_again_by_its_own_command(commands: Commands)
 
 
 @pytest.mark.slow
+def test_a_paused_server_gets_no_duplicate_and_is_watched_again(commands: Commands) -> None:
+    commands.wait_until_whole()
+    command, paused = commands.running[2], commands.pid(2)
+    said = len(command.lines)
+    with frozen(paused):
+        command.wait_for("^server 2 (does not answer|has died)", after=said)
+    commands.wait_until_whole()
+    assert commands.pid(2) == paused and "has died" not in "".join(command.lines[said:])
+    commands.kill(2)
+    command.wait_for("^server 2 has died", after=said)
+    commands.wait_until_whole()
+
+
+@pytest.mark.slow
 def test_a_command_starts_itself_anew(commands: Commands) -> None:
     """As after an upgrade: it is another program then, in the same process."""
     commands.wait_until_whole()

@@ -2,18 +2,21 @@
 
 from __future__ import annotations
 
+from itertools import chain, repeat
 from pathlib import Path
 from unittest.mock import MagicMock
 
+import psutil
 import pytest
 import ray
-from ray.exceptions import GetTimeoutError
+from ray.exceptions import ActorDiedError, ActorUnavailableError, GetTimeoutError
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.launch.child import PROBE_SECONDS, Child
 from rayft.actors.launch.options import parse, plan_launch
-from rayft.actors.launch.supervisor import Supervisor, _Child
+from rayft.actors.launch.supervisor import Supervisor
 
 ROOT = Path(__file__).parents[4]
 
@@ -37,8 +40,48 @@ def test_why_it_starts_again(
     said: list[str] = []
     supervisor = Supervisor(plan, {}, said.append, local=True)
     monkeypatch.setattr(supervisor, "_in_background", lambda *_: None)
-    supervisor._replace(_Child(plan.servers[0], Introduction(kind, 1, 1, None), None, 0.0))
+    supervisor._replace(Child(plan.servers[0], Introduction(kind, 1, 1, None)))
     assert said == [told]
+
+
+UNAVAILABLE = ActorUnavailableError("the connection broke", None)
+
+
+@pytest.fixture
+def watched(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
+    """A supervisor, its child with a paused process, what it says, and the successors it starts."""
+    plan, said, started = plan_launch(parse([f"--durability_directory={tmp_path}/data"])), [], []
+    supervisor = Supervisor(plan, {}, said.append, local=True)
+    monkeypatch.setattr(supervisor, "_in_background", lambda work, *given: work(*given))
+    monkeypatch.setattr(supervisor, "_new_gateway", started.append)
+    with psutil.Popen(["sleep", "300"]) as process:
+        process.suspend()
+        child = Child(plan.servers[0], Introduction("gateway", 1, 1, MagicMock()), process)
+        supervisor._gateways[1, 0] = child
+        yield supervisor, child, said, started
+        child.kill()
+
+
+@pytest.mark.parametrize("at_last", [{}, ActorDiedError()], ids=["answers", "given up by Ray"])
+def test_no_successor_starts_beside_a_paused_process(watched, monkeypatch, at_last) -> None:
+    supervisor, child, _, started = watched
+    answers = chain([UNAVAILABLE, UNAVAILABLE, GetTimeoutError()], repeat(at_last))
+    monkeypatch.setattr(ray, "get", MagicMock(side_effect=answers))
+    supervisor._ended(child)
+    is_kept = child.process.poll() is None
+    assert is_kept == (child.watch is not None) == (at_last == {}) and len(started) == (not is_kept)
+
+
+@pytest.mark.parametrize("silence", ["pending", "unavailable"])
+def test_a_gateway_is_killed_after_ten_probes_in_a_row(watched, monkeypatch, silence) -> None:
+    supervisor, child, said, _ = watched
+    for probe, answers in enumerate([True] + [False] * 9 + [True] + [False] * 10, 1):
+        has_ended = answers or silence == "unavailable"
+        monkeypatch.setattr(ray, "wait", MagicMock(return_value=([1] * has_ended, [])))
+        monkeypatch.setattr(ray, "get", MagicMock(side_effect=None if answers else UNAVAILABLE))
+        assert not said
+        supervisor._kill_stalled_gateways(100 * probe * PROBE_SECONDS)
+    assert said == ["gateway 1 does not answer, and is ended"] and child.process.wait(60) < 0
 
 
 def test_members_without_an_address_are_where_the_file_says(tmp_path: Path) -> None:

@@ -1,0 +1,124 @@
+"""A server or gateway that the command has started, and how the command tells that it has ended.
+
+A call that watches the child fails when its process dies, but also when only the connection breaks,
+as during a long pause. A successor could then take neither its directory nor its port. So a child
+is replaced only once its process is gone.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+import psutil
+import ray
+from ray.exceptions import ActorUnavailableError, GetTimeoutError, RayError
+
+from rayft.actors.base import limits
+from rayft.actors.database.rpc.introduction import Introduction
+from rayft.actors.launch.options import ServerPlan
+
+__all__ = ["Child", "process_of"]
+
+# Between two looks at a child that is out of reach. Most such children are just dying.
+LOOK_SECONDS = 0.1
+# After so many looks the operator is told.
+QUIET_LOOKS = 30
+# Between two probes of a gateway's event loop.
+PROBE_SECONDS = 3.0
+
+
+def process_of(introduction: Introduction) -> psutil.Process | None:
+    """The process of a child on this host; None if it is gone, or its version names none."""
+    with suppress(psutil.Error):
+        return psutil.Process(introduction.pid) if introduction.pid else None
+    return None
+
+
+@dataclass(slots=True)
+class Child:
+    """A running server or gateway. ``process`` is None if it runs on another host."""
+
+    plan: ServerPlan
+    introduction: Introduction
+    process: psutil.Process | None = None
+    born_at: float = field(default_factory=time.monotonic)
+    watch: Any = None  # the call that ends with it; None while it is out of reach
+    restart: Any = None  # of a server: the call that returns when it is to be restarted
+    _probe: Any = None  # of a gateway: a call that its event loop answers
+    _probed_at: float = 0.0
+    _missed_probes: int = 0
+
+    @property
+    def name(self) -> str:
+        """What the operator reads."""
+        whole = f"{self.introduction.kind} {self.introduction.server_id}"
+        return f"process {self.plan.process} of {whole}" if self.plan.process else whole
+
+    def begin_watch(self) -> None:
+        handle = self.introduction.handle
+        if self.introduction.kind == "server":
+            self.restart = handle.restart_wanted.remote()
+        self.watch = handle.watch.remote()
+
+    def verdict(self, seconds: float) -> dict[str, str] | None:
+        """Why the child has ended for good; None if it runs, or has died."""
+        with suppress(RayError):
+            verdict: dict[str, str] | None = self.watch and ray.get(self.watch, timeout=seconds)
+            return verdict
+        return None
+
+    def is_found_again(self, stopping: threading.Event, report: Callable[[str], None]) -> bool:
+        """After a failed watch, wait until the child answers (True) or its process is gone."""
+        call, looks = None, 0
+        while not stopping.is_set() and self._may_live():
+            if (looks := looks + 1) == QUIET_LOOKS:
+                report(f"{self.name} does not answer; it is started again when its process ends")
+            try:
+                call = call or self.introduction.handle.describe.remote()
+                ray.get(call, timeout=LOOK_SECONDS)
+                return True
+            except GetTimeoutError:
+                continue
+            except ActorUnavailableError:
+                call = None
+            except RayError:  # Ray has given it up, so nobody can be introduced to it
+                if self.process is None:
+                    break
+                self.kill()
+            stopping.wait(LOOK_SECONDS)
+        return False
+
+    def is_stalled(self, now: float) -> bool:
+        """Probe a gateway of this host if that is due, and return whether it is to be killed.
+
+        Probes are counted, not seconds, because the command may have been paused with it.
+        """
+        if self.process is None or now - self._probed_at < PROBE_SECONDS:
+            return False
+        self._probed_at = now
+        self._missed_probes += 1
+        if self._probe is None or ray.wait([self._probe], timeout=0)[0]:
+            with suppress(RayError):
+                ended, self._probe = self._probe, self.introduction.handle.request_times.remote()
+                if ended is None or ray.get(ended):
+                    self._missed_probes = 0
+        return self._missed_probes * PROBE_SECONDS >= limits.STALL_SECONDS_MAX
+
+    def kill(self) -> None:
+        """End a process of this host, even if it is paused or Ray's head is away."""
+        with suppress(psutil.Error):
+            if self.process is not None:
+                self.process.kill()
+
+    def _may_live(self) -> bool:
+        process = self.process
+        with suppress(psutil.Error):
+            return not process or (
+                process.is_running() and process.status() != psutil.STATUS_ZOMBIE
+            )
+        return False
