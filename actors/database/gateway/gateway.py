@@ -12,6 +12,7 @@ import os
 import secrets
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -171,7 +172,7 @@ class Gateway:
         self._background(self._housekeeping())
         if not is_sibling:
             self._background(self._make_administrator())
-        log.info("listening", host=host, port=port)
+        log.info("listening", host=host, port=port, process=process, pid=os.getpid())
         self._description = {
             "kind": "gateway",
             "server_id": self._home,
@@ -179,6 +180,7 @@ class Gateway:
             "address": advertised,
             "key": self.key,
             "process": process,
+            "pid": os.getpid(),
             "format": formats.NEWEST,
             "open": not self._bolt.authentication.enabled,
         }
@@ -398,12 +400,17 @@ class Gateway:
         task.add_done_callback(self._tasks.discard)
 
     async def _ask_for_connections(self, sibling: Sibling) -> None:
-        """Stay connected to the first process, once this one can answer clients."""
+        """Connect to the first process once this one can answer clients, and end with it."""
         while not self._view.leader:
             await asyncio.sleep(DRAIN_POLL_SECONDS)
         while self._sibling is sibling:
             sibling.connect()
-            await asyncio.sleep(1.0)
+            with suppress(TimeoutError):
+                await asyncio.wait_for(sibling.orphaned.wait(), 1.0)
+            if sibling.orphaned.is_set():
+                log.warning("this process ends, because the gateway's first one has")
+                await self.stop(drain=False)
+                os._exit(0)
 
     async def _housekeeping(self) -> None:
         assert self._listener is not None

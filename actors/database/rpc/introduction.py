@@ -40,7 +40,7 @@ class Introduction:
     endpoints: tuple[str, ...] = ()
     secret: bytes = field(default=b"", repr=False)
     witness: bool = False  # server: it has no graph, and answers no queries
-    # Server: its process id, and where processes of its host find its pulse (``pulse.py``).
+    # Its process id, and where processes of its host find a server's pulse (``pulse.py``).
     pid: int = 0
     pulse: str = ""
 

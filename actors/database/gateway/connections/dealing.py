@@ -3,10 +3,12 @@
 The first process owns the port. It looks at a connection's first byte, and passes the socket on to
 the *sibling* that has fewest connections. It keeps HTTP, whose transactions outlive their
 connections, and TLS, which may hide HTTP. It counts what it has passed on as its own clients until
-the sibling says that they have ended. So the limits hold for the gateway as a whole.
+the sibling says that they have ended. So the limits hold for the gateway as a whole. These
+counts, and those of the metrics, end with the first process, so its siblings end with it.
 
 Both ends belong to an event loop, and talk on a Unix socket in Linux's abstract namespace. A
 message is the number of a connection: with its socket when it is dealt, and alone when it ends.
+Before that, the number goes there and back alone, which shows that the sibling is not stalled.
 A sibling's question for the first process, and its answer, have a connection of their own.
 """
 
@@ -29,6 +31,8 @@ __all__ = ["Dealer", "Sibling", "answer_siblings", "ask_first", "meeting_place"]
 
 # The first process keeps so many clients for itself, so that a small application needs no other.
 KEPT_MIN = 4
+# A sibling that takes longer to answer is passed over until it does.
+OFFER_SECONDS = 0.25
 # A login waits so long for the first process, which may have a queue of passwords to check.
 QUESTION_SECONDS_MAX = 20.0
 _NUMBER_BYTES = 8
@@ -81,33 +85,45 @@ class Dealer:
         self._loop = asyncio.get_running_loop()
         self._numbers = itertools.count()
         self._siblings: dict[socket.socket, dict[int, Visitor]] = {}  # with what each has
+        self._offers: dict[int, asyncio.Event] = {}  # that are not answered yet
+        self._silent: set[socket.socket] = set()
         self._listening = _new_socket()
         self._listening.bind(place)
         self._listening.listen()
         self._loop.add_reader(self._listening, self._accept)
 
-    def deal(self, accepted: socket.socket, visitor: Visitor) -> bool:
+    async def deal(self, accepted: socket.socket, visitor: Visitor) -> bool:
         """Pass a connection to a sibling and close it here, or else return False."""
-        # Those who never log on must not keep out the others.
-        if not self._siblings or self._admission.is_half_full(visitor.address):
+        heard = [pair for pair in self._siblings.items() if pair[0] not in self._silent]
+        if not heard:
             return False
-        link, dealt = min(self._siblings.items(), key=lambda pair: len(pair[1]))
+        link, dealt = min(heard, key=lambda pair: len(pair[1]))
         own = sum(self._admission.counts()) - sum(map(len, self._siblings.values())) - 1
         if own < KEPT_MIN or own <= len(dealt):
             return False
         number = next(self._numbers)
+        dealt[number], self._offers[number] = visitor, asyncio.Event()
         try:
+            link.send(number.to_bytes(_NUMBER_BYTES))
+            async with asyncio.timeout(OFFER_SECONDS):
+                await self._offers[number].wait()
+            # Those who never log on must not keep out the others.
+            if self._admission.is_half_full(visitor.address):
+                return False
             socket.send_fds(link, [number.to_bytes(_NUMBER_BYTES)], [accepted.fileno()])
         except OSError:  # it is stalled, or has ended just now
+            if link in self._siblings and not self._offers[number].is_set():
+                self._silent.add(link)
             return False
+        finally:
+            del dealt[number], self._offers[number]
         dealt[number] = visitor
         visitor.mark_logged_in()
         accepted.close()
         return True
 
     def close(self) -> None:
-        for link in list(self._siblings):
-            self._lose(link)
+        """Take no further siblings. The present ones stay, since their clients may still finish."""
         if self._listening.fileno() >= 0:
             self._loop.remove_reader(self._listening)
             self._listening.close()
@@ -121,12 +137,14 @@ class Dealer:
             link.setblocking(False)
             self._siblings[link] = {}
             self._loop.add_reader(link, self._receive, link)
-            log.info("a further process takes connections", processes=len(self._siblings) + 1)
 
     def _receive(self, link: socket.socket) -> None:
         try:
             while data := link.recv(_NUMBER_BYTES):
-                if visitor := self._siblings[link].pop(int.from_bytes(data), None):
+                self._silent.discard(link)
+                if offer := self._offers.get(number := int.from_bytes(data)):
+                    offer.set()
+                elif visitor := self._siblings[link].pop(number, None):
                     visitor.leave()
         except BlockingIOError:
             return
@@ -135,20 +153,26 @@ class Dealer:
         self._lose(link)
 
     def _lose(self, link: socket.socket) -> None:
-        for visitor in self._siblings.pop(link).values():
-            visitor.leave()
+        self._silent.discard(link)
+        for number, visitor in self._siblings.pop(link).items():
+            if number not in self._offers:
+                visitor.leave()
         self._loop.remove_reader(link)
         link.close()
 
 
 class Sibling:
-    """A further process's end. ``take`` gets each connection, and what to call at its end."""
+    """A further process's end. ``take`` gets each connection, and what to call at its end.
+
+    ``orphaned`` is set when the first process has ended.
+    """
 
     def __init__(
         self, place: str, take: Callable[[socket.socket, Callable[[], None]], None]
     ) -> None:
         self._place = place
         self._take = take
+        self.orphaned = asyncio.Event()
         self._loop = asyncio.get_running_loop()
         self._link: socket.socket | None = None
         self._ended: deque[int] = deque()  # of which the first process has not been told
@@ -163,6 +187,7 @@ class Sibling:
             link.close()
             return
         self._link = link
+        log.info("a further process takes connections")
         self._loop.add_reader(link, self._receive, link)
 
     def close(self) -> None:
@@ -180,20 +205,20 @@ class Sibling:
             return
         except OSError:
             data, descriptors = b"", []
-        ended = partial(self._end, link, int.from_bytes(data))
+        ended = partial(self._end, int.from_bytes(data))
         if not data:
             self.close()
-        elif not descriptors:  # this process has none left
+            self.orphaned.set()
+        elif not descriptors:  # an offer, or this process has none left
             ended()
         else:
             accepted = socket.socket(fileno=descriptors[0])
             accepted.set_inheritable(False)
             self._take(accepted, ended)
 
-    def _end(self, link: socket.socket, number: int) -> None:
-        if link is self._link:
-            self._ended.append(number)
-            self._tell()
+    def _end(self, number: int) -> None:
+        self._ended.append(number)
+        self._tell()
 
     def _tell(self) -> None:
         with suppress(OSError):  # the rest is sent later, or ``_receive`` finds the end

@@ -178,17 +178,18 @@ class _Arrival:
             self._abort()
             return
         self._loop.remove_reader(self._socket)
-        encrypted, dealer = first[0] == TLS_RECORD, self._listener.dealer
+        encrypted = first[0] == TLS_RECORD
         if encrypted and self._listener.certificates is None:
             self._refuse("wants TLS, for which there is no certificate (--bolt_cert_file)")
         elif not encrypted and not self._listener.plain:
             answer = _ENCRYPT if is_http(first) else b""
             self._refuse("is not encrypted (--bolt_tls_level is required)", answer)
-        elif not (first[0] == BOLT_MAGIC and dealer and dealer.deal(self._socket, self._visitor)):
-            self._task = self._loop.create_task(self._connect(encrypted))
+        else:
+            dealer = self._listener.dealer if first[0] == BOLT_MAGIC else None
+            self._task = self._loop.create_task(self._connect(encrypted, dealer))
 
-    async def _connect(self, encrypted: bool) -> None:
-        """Hand the socket to the event loop, with TLS if it is ``encrypted``."""
+    async def _connect(self, encrypted: bool, dealer: Dealer | None) -> None:
+        """Hand the socket to a sibling, or to the event loop, with TLS if it is ``encrypted``."""
         options: dict[str, Any] = {}
         if encrypted:
             assert self._listener.certificates is not None
@@ -198,6 +199,8 @@ class _Arrival:
                 "ssl_shutdown_timeout": TLS_CLOSE_SECONDS,
             }
         try:
+            if dealer and await dealer.deal(self._socket, self._visitor):
+                return
             await self._loop.connect_accepted_socket(
                 lambda: _FirstByte(self._listener.greet, self._visitor, encrypted),
                 self._socket,

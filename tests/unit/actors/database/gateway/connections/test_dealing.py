@@ -20,6 +20,11 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="only Linux has 
 BOLT = b"\x60\x60\xb0\x17"
 
 
+@pytest.fixture(autouse=True)
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dealing, "OFFER_SECONDS", 30.0)
+
+
 class Naming(asyncio.Protocol):
     """Answers with the name of its process, and with what it has received."""
 
@@ -53,7 +58,7 @@ class Processes:
 
     @staticmethod
     def _listener(name: bytes, most: int) -> Listener:
-        admission = Admission(strangers_max=9, clients_max=most, clients_per_address_max=most)
+        admission = Admission(strangers_max=99, clients_max=most, clients_per_address_max=most)
         return Listener(DEFAULT_BOLT, admission, lambda *greeted: Naming(name, *greeted))
 
     async def connect(self, count: int, first: bytes = BOLT) -> str:
@@ -73,6 +78,7 @@ class Processes:
         await until(lambda: self.first.admission.counts() == (0, 0))
         for end in (*self.siblings, self.first):
             end.close()
+        await until(lambda: not self.first.dealer._siblings)
 
 
 async def until(is_true: Callable[[], bool]) -> None:
@@ -115,11 +121,38 @@ def test_the_first_process_goes_on_without_a_sibling_and_takes_it_back() -> None
         gateway = await Processes().start(b"B")
         assert await gateway.connect(6) == "AAAABB"
         gateway.siblings[0].close()
+        await until(lambda: gateway.first.admission.counts() == (0, 4))
         assert await gateway.connect(2) == "AA"
-        await until(lambda: gateway.first.admission.counts() == (0, 6))
         gateway.siblings[0].connect()
         await until(lambda: bool(gateway.first.dealer._siblings))
         assert await gateway.connect(1) == "B"
+        await gateway.stop()
+
+    asyncio.run(test())
+
+
+def test_a_paused_sibling_is_passed_over_until_it_answers(monkeypatch) -> None:
+    async def test() -> None:
+        gateway, loop = await Processes().start(b"B"), asyncio.get_running_loop()
+        (sibling,) = gateway.siblings
+        loop.remove_reader(sibling._link)
+        monkeypatch.setattr(dealing, "OFFER_SECONDS", 0.01)
+        assert await gateway.connect(5) == "AAAAA"
+        monkeypatch.setattr(dealing, "OFFER_SECONDS", 300.0)
+        assert await gateway.connect(3) == "AAA"
+        loop.add_reader(sibling._link, sibling._receive, sibling._link)
+        await until(lambda: not gateway.first.dealer._silent)
+        assert await gateway.connect(2) == "BB" and gateway.first.admission.counts() == (0, 10)
+        await gateway.stop()
+
+    asyncio.run(asyncio.wait_for(test(), 30))
+
+
+def test_connections_that_come_together_are_spread_and_keep_to_the_limit() -> None:
+    async def test() -> None:
+        gateway = await Processes().start(b"BC", clients_max=40)
+        names = await asyncio.gather(*(gateway.connect(1) for _ in range(30)))
+        assert set(names) == set("ABC") and names.count("A") > 10
         await gateway.stop()
 
     asyncio.run(test())
