@@ -26,12 +26,13 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import asdict
 
+from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.reports.remark_notifications import notifications_of
-from rayft.graph.cypher.rules.steps import one_step, writes
+from rayft.graph.cypher.rules.steps import one_step
 from rayft.graph.cypher.rules.transaction_pieces import Piece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
     TERMINATED,

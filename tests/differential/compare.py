@@ -24,11 +24,12 @@ from rayft.graph.cypher.operators.counting import cycles, loading, operator, roo
 from rayft.graph.cypher.operators.paths import reach
 from rayft.graph.cypher.planner import context, planner, writes
 from rayft.graph.cypher.planner.access_paths import unions
-from rayft.graph.cypher.planner.context import Statistics, conjuncts
+from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.rules import count_matches, separate_aggregates, stages
 from rayft.graph.cypher.statements import prepared
+from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.adjacency import topology

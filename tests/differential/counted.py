@@ -20,7 +20,7 @@ from unittest.mock import patch
 import neo4j
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.compiler import walk
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.engine import Engine, QueryLimits, Transaction
 from rayft.graph.storage.store import IdAllocator, Root

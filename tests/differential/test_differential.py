@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from rayft.graph.cypher.plan import Filter, Plan
-from rayft.graph.cypher.rules.walk import bottom_up
+from rayft.graph.cypher.plan.walk import bottom_up
 from rayft.graph.cypher.statements import prepared
 from tests.differential.compare import Difference, check_seed
 

@@ -14,8 +14,8 @@ from typing import Any, NoReturn
 from rayft.actors.database.storage.roots import StoredRoot, StoredRoots
 from rayft.bolt import status as codes
 from rayft.graph.algorithms.procedures import algorithm_procedures
-from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.plan import IndexArea, IndexSearch
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.engine import Prepared
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.keys import Key

@@ -15,13 +15,13 @@ any. An expression that is not known here reads everything.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import fields
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.functions.registry import find_function, is_known
-from rayft.graph.cypher.syntax.dataclass_fields import field_names
+from rayft.graph.cypher.plan.walk import inner_plans, own_parts
+from rayft.graph.cypher.syntax.variables import descendants, nodes_below
 from rayft.graph.storage.base.nested_values import top_keys_of
 
 __all__ = [
@@ -39,12 +39,12 @@ __all__ = [
     "is_write",
     "keys_read",
     "meet",
-    "parts",
     "read_by",
     "read_by_function",
     "reads_structure",
     "steps",
     "tells_duplicates_apart",
+    "writes",
 ]
 
 Mark = tuple[str, str | None]
@@ -180,8 +180,7 @@ def tells_duplicates_apart(node: p.Plan) -> bool:
 
 
 def _without_input(node: p.Plan) -> tuple[Any, ...]:
-    below = getattr(node, "input", None)
-    return tuple(part for part in parts(node) if part is not below)
+    return own_parts(node) + inner_plans(node)
 
 
 def has_state(tree: Any) -> bool:
@@ -195,12 +194,8 @@ def is_row_wise(node: p.Plan) -> bool:
 
 
 def _calls(tree: Any) -> Iterator[Any]:
-    stack = [tree]
-    while stack:
-        part = stack.pop()
-        if isinstance(part, (s.FunctionCall, s.CallProcedure, p.ProcedureCall)):
-            yield part
-        stack.extend(parts(part))
+    calls = s.FunctionCall, s.CallProcedure, p.ProcedureCall
+    return (part for part in descendants(tree) if isinstance(part, calls))
 
 
 def _is_users(call: Any) -> bool:
@@ -239,6 +234,11 @@ def read_by_function(call: s.FunctionCall, plain: frozenset[str] = frozenset()) 
 def is_write(plan: p.Plan) -> bool:
     """Whether this very node writes, or runs an inner plan that does."""
     return isinstance(plan, WRITES) or (isinstance(plan, p.Apply) and plan.writes)
+
+
+def writes(plan: p.Plan) -> bool:
+    """Whether anything in the plan changes the graph."""
+    return any(map(is_write, steps(plan)))
 
 
 def steps(plan: p.Plan) -> Iterator[p.Plan]:
@@ -344,11 +344,7 @@ def keys_read(node: p.Plan) -> tuple[str, ...] | None:
 
 def _expressions_read(node: p.Plan, plain: frozenset[str]) -> Marks:
     marks: set[Mark] = set()
-    stack = [
-        getattr(node, item.name)
-        for item in fields(node)
-        if not isinstance(getattr(node, item.name), p.Plan)
-    ]
+    stack = nodes_below(own_parts(node))
     while stack:
         part = stack.pop()
         if isinstance(part, (s.Property, s.Index)) and _is_plain(part, plain):
@@ -363,7 +359,7 @@ def _expressions_read(node: p.Plan, plain: frozenset[str]) -> Marks:
             marks |= read_by_function(part, plain)
         elif isinstance(part, s.Expression) and not isinstance(part, _READS_NOTHING):
             return _EVERYTHING
-        stack.extend(parts(part))
+        stack += nodes_below(part)
     return frozenset(marks)
 
 
@@ -375,11 +371,3 @@ def _is_plain(part: s.Expression, plain: frozenset[str]) -> bool:
             return False
         subject = subject.subject
     return isinstance(subject, s.Variable) and subject.name in plain
-
-
-def parts(value: Any) -> Iterator[Any]:
-    """What a tuple or a node of a tree is made of."""
-    if isinstance(value, tuple):
-        yield from value
-    else:
-        yield from (getattr(value, name) for name in field_names(type(value)) or ())

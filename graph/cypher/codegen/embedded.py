@@ -12,13 +12,14 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Enclosing, Generator, Row, Value
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
-from rayft.graph.cypher.compiler import compile_with_columns, walk
+from rayft.graph.cypher.compiler import compile_with_columns
 from rayft.graph.cypher.operators.base import Execution, Operator
-from rayft.graph.cypher.rules.steps import writes
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.values.references import boxed
 from rayft.graph.values.vector import CHUNK_ROWS, Kind
 

@@ -20,10 +20,10 @@ from rayft.graph.cypher.codegen.policy import GIVEN_UP, break_even_steps
 from rayft.graph.cypher.codegen.program import new_generator
 from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
-from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.operators.base import Execution, pick
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import writer_of
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.storage.overlay import Overlay
 from rayft.graph.storage.writes.regrouped import in_columns
 from rayft.graph.values.vector import Chunk, Kind

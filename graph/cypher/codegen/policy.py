@@ -18,8 +18,8 @@ from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.codegen.program import Program, generate
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.codegen.source import NotGeneratedError
-from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.functions.definition import Functions
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures

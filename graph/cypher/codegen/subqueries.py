@@ -10,12 +10,12 @@ from contextlib import AbstractContextManager, contextmanager
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import writes
 from rayft.graph.cypher.codegen.embedded import embedded
 from rayft.graph.cypher.codegen.expressions import evaluate_boxed
 from rayft.graph.cypher.codegen.generator import Buffer, Enclosing, Generator, Row, Value
 from rayft.graph.cypher.codegen.source import NotGeneratedError, tuple_of
 from rayft.graph.cypher.expressions.expressions import is_element_id
-from rayft.graph.cypher.rules.steps import writes
 from rayft.graph.cypher.syntax import Expression
 from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import equals, group_key

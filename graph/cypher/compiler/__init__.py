@@ -5,7 +5,6 @@ that it gives. An expression is compiled against the columns of its input, so th
 refers to a missing column fails here and not in the middle of a run.
 """
 
-from rayft.graph.cypher.compiler.base import walk
 from rayft.graph.cypher.compiler.compile import compile_plan, compile_with_columns
 
-__all__ = ["compile_plan", "compile_with_columns", "walk"]
+__all__ = ["compile_plan", "compile_with_columns"]

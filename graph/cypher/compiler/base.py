@@ -11,6 +11,7 @@ from rayft.graph.cypher.compiler.bulk import bulk_keys
 from rayft.graph.cypher.expressions.expressions import compile_equated, compile_expression
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ArgumentOperator, Operator
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.runtime.evaluation import Compiled, Scope
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax import (
@@ -18,20 +19,9 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.values.vector import Kind
 
-__all__ = ["Columns", "Compiler", "Methods", "walk"]
+__all__ = ["Columns", "Compiler", "Methods"]
 
 Columns = dict[str, Kind | None]
-
-
-def walk(plan: p.Plan) -> list[p.Plan]:
-    """All nodes of a plan, parents first; a node's place here is its operator's number."""
-    found: list[p.Plan] = []
-    stack = [plan]
-    while stack:
-        node = stack.pop()
-        found.append(node)
-        stack.extend(reversed(p.children(node)))
-    return found
 
 
 class Compiler:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.properties import streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators import (
     apply,
@@ -10,7 +11,6 @@ from rayft.graph.cypher.operators import (
     stages,
 )
 from rayft.graph.cypher.operators.base import Operator
-from rayft.graph.cypher.rules.row_order import streams_in_order
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]

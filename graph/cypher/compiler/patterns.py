@@ -14,8 +14,8 @@ from rayft.graph.cypher.operators.paths.ends import EndsOperator
 from rayft.graph.cypher.operators.paths.reach import ReachOperator
 from rayft.graph.cypher.operators.paths.shortest import ShortestPathOperator
 from rayft.graph.cypher.operators.paths.steps import Steps, StepValue
-from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import Expression
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS", "step_value"]

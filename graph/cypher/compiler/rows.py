@@ -6,6 +6,7 @@ from collections.abc import Collection
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.properties import streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.functions.aggregates import make_aggregate
 from rayft.graph.cypher.operators import (
@@ -16,8 +17,6 @@ from rayft.graph.cypher.operators import sort as sorting
 from rayft.graph.cypher.operators.base import Operator
 from rayft.graph.cypher.operators.call import ProcedureCallOperator
 from rayft.graph.cypher.operators.expand import ExpandOperator
-from rayft.graph.cypher.planner.context import free_variables
-from rayft.graph.cypher.rules.row_order import streams_in_order
 from rayft.graph.cypher.runtime.evaluation import Compiled
 from rayft.graph.cypher.runtime.procedure import find_procedure
 from rayft.graph.cypher.syntax import (
@@ -26,6 +25,7 @@ from rayft.graph.cypher.syntax import (
     Property,
     Variable,
 )
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]

@@ -10,12 +10,12 @@ from rayft.graph.cypher.operators.writes.delete import DeleteOperator
 from rayft.graph.cypher.operators.writes.merge_named import MergeNamedOperator
 from rayft.graph.cypher.operators.writes.row_by_row import RowByRow
 from rayft.graph.cypher.operators.writes.statement_writer import PropertySource
-from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import (
     Expression,
     MapLiteral,
     Variable,
 )
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]

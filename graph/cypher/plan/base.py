@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+import re
+from dataclasses import dataclass, field, fields
+from functools import cache
 from typing import Any
-
-from rayft.graph.cypher.syntax.dataclass_fields import field_names
 
 HIDDEN = "@"
 
@@ -22,13 +22,16 @@ class Argument(Plan):
     """The leaf that yields the rows which an outer plan passes in."""
 
 
+@cache
+def plan_fields(kind: Any) -> tuple[str, ...]:
+    """The fields of a kind of node that hold plans."""
+    return tuple(each.name for each in fields(kind) if re.search(r"\bPlan\b", str(each.type)))
+
+
 def children(plan: Plan) -> tuple[Plan, ...]:
     """The input plans of a node, first the one that feeds it rows."""
-    found: list[Plan] = []
-    for name in field_names(type(plan)) or ():
-        value: Any = getattr(plan, name)
-        if isinstance(value, Plan):
-            found.append(value)
-        elif isinstance(value, tuple) and value and isinstance(value[0], Plan):
-            found.extend(value)
-    return tuple(found)
+    found: tuple[Plan, ...] = ()
+    for name in plan_fields(type(plan)):
+        if (value := getattr(plan, name)) is not None:
+            found += value if isinstance(value, tuple) else (value,)
+    return found

@@ -8,7 +8,7 @@ refers to that column. Hence the expression compiler never meets a pattern.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
@@ -24,11 +24,9 @@ from rayft.graph.cypher.syntax import (
     Index,
     IsNull,
     LabelTerm,
-    Lambda,
     ListComprehension,
     ListLiteral,
     Literal,
-    NodePattern,
     Parameter,
     PathPattern,
     PatternComprehension,
@@ -38,34 +36,22 @@ from rayft.graph.cypher.syntax import (
     Quantifier,
     Query,
     Reduce,
-    RelationshipPattern,
-    RemoveLabels,
-    SetLabels,
-    SetProperties,
     Unary,
     Variable,
 )
-from rayft.graph.cypher.syntax.dataclass_fields import field_names
-from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables, conjuncts
+from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
+from rayft.graph.cypher.syntax.variables import (
+    free_variables,
+    has_pattern,
+    nodes_below,
+    rename_variables,
+    rewrite,
+    takes_all,
+)
 from rayft.graph.errors import CypherSyntaxError
 from rayft.graph.values.vector import Kind
 
-__all__ = [
-    "PATTERNS",
-    "PLAIN",
-    "PlannerContext",
-    "Scope",
-    "Statistics",
-    "Way",
-    "all_of",
-    "as_existence",
-    "conjuncts",
-    "free_variables",
-    "has_pattern",
-    "is_plain",
-    "rename_variables",
-    "rewrite",
-]
+__all__ = ["PLAIN", "PlannerContext", "Scope", "Statistics", "Way", "as_existence", "is_plain"]
 
 # What a variable holds: NODE, RELATIONSHIP, OBJECT (a path or a list of relationships), PLAIN, or
 # None (not known).
@@ -217,7 +203,7 @@ class PlannerContext:
 
     def _computed(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
         """The plan with a column for a pattern; one that needs no variable is computed once."""
-        if not scope or not scope.keys().isdisjoint(free_variables(node)) or _takes_all(node):
+        if not scope or not scope.keys().isdisjoint(free_variables(node)) or takes_all(node):
             return self._roll_up(plan, node, scope)
         inner, column = self._roll_up(Argument(), node, {})
         assert isinstance(column, Variable)
@@ -292,17 +278,6 @@ def as_existence(node: Any) -> Any:
     return Unary("NOT", exists) if (node.operator, bound) == ("=", 0) else node
 
 
-def _takes_all(node: Any) -> bool:
-    """Whether a subquery has a ``*``, by which it may use variables without naming them."""
-    stack = [node]
-    while stack:
-        current = stack.pop()
-        if getattr(current, "star", False) or getattr(current, "everything", False):
-            return True
-        stack.extend(_parts(current))
-    return False
-
-
 def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
     """Rewrite a ``reduce`` so that the patterns of its body are computed in its list.
 
@@ -340,17 +315,8 @@ def _bound_within(node: Any) -> frozenset[str]:
         current = stack.pop()
         if not isinstance(current, PATTERNS):
             found |= set(bound_variables(current)) if isinstance(current, Expression) else set()
-            stack.extend(_parts(current))
+            stack.extend(nodes_below(current))
     return frozenset(found)
-
-
-def all_of(predicates: Iterable[Expression]) -> Expression | None:
-    """The predicates joined by AND in a balanced tree; ``None`` if there are none."""
-    found = list(predicates)
-    while len(found) > 1:
-        pairs = zip(found[::2], found[1::2], strict=False)
-        found = [Binary("AND", *pair) for pair in pairs] + found[len(found) - len(found) % 2 :]
-    return found[0] if found else None
 
 
 def is_plain(expression: Any, scope: Scope) -> bool:
@@ -366,126 +332,4 @@ def is_plain(expression: Any, scope: Scope) -> bool:
         return False
     if isinstance(expression, (ListComprehension, Quantifier, Reduce)):
         return all(scope.get(name) is PLAIN for name in free_variables(expression))
-    return all(is_plain(part, scope) for part in _parts(expression))
-
-
-def has_pattern(node: Any) -> bool:
-    """Whether a pattern expression stands anywhere in the tree."""
-    stack = [node]
-    while stack:
-        current = stack.pop()
-        if isinstance(current, PATTERNS):
-            return True
-        stack.extend(_parts(current))
-    return False
-
-
-def free_variables(node: Any) -> frozenset[str]:
-    """Variables that the tree reads, without those that it binds itself (``x IN list``).
-
-    Variables inside a pattern count as free: the caller intersects with what is bound.
-    """
-    if isinstance(node, Variable):
-        return frozenset((node.name,))
-    if isinstance(node, ListComprehension):
-        inner = free_variables(node.predicate) | free_variables(node.projection)
-        return free_variables(node.source) | (inner - {node.variable})
-    if isinstance(node, Quantifier):
-        return free_variables(node.source) | (free_variables(node.predicate) - {node.variable})
-    if isinstance(node, Reduce):
-        body = free_variables(node.body) - {node.variable, node.accumulator}
-        return free_variables(node.initial) | free_variables(node.source) | body
-    if isinstance(node, Lambda):
-        return free_variables(node.body) - set(node.variables)
-    found: set[str] = set()
-    if isinstance(node, (NodePattern, RelationshipPattern)) and node.variable is not None:
-        found.add(node.variable)
-    for part in _parts(node):
-        found |= free_variables(part)
-    return frozenset(found)
-
-
-def rewrite(node: Any, visit: Callable[[Any], Any]) -> Any:
-    """The tree with every (outermost) node for which ``visit`` gives one replaced by that."""
-    replacement = visit(node)
-    if replacement is not None:
-        return replacement
-    if isinstance(node, tuple):
-        # A loop, since each comprehension would take a frame of the stack for a level of the tree.
-        parts: list[Any] = []
-        for part in node:
-            parts.append(rewrite(part, visit))  # noqa: PERF401
-        return tuple(parts) if any(a is not b for a, b in zip(parts, node, strict=True)) else node
-    names = field_names(type(node))
-    if names is None:
-        return node
-    changes = {}
-    for name in names:
-        value = getattr(node, name)
-        if isinstance(value, tuple) or field_names(type(value)) is not None:
-            changed = rewrite(value, visit)
-            if changed is not value:
-                changes[name] = changed
-    return replace(node, **changes) if changes else node
-
-
-# The parts of reduce() that do not see its variables.
-_OUTSIDE = ("initial", "source")
-
-
-def rename_variables(node: Any, names: Mapping[str, str]) -> Any:
-    """The tree with free variables renamed, in patterns too."""
-
-    def visit(current: Any) -> Any:
-        if isinstance(current, Variable) and current.name in names:
-            return Variable(names[current.name], position=current.position)
-        if isinstance(current, (ListComprehension, Quantifier)) and current.variable in names:
-            inner = {k: v for k, v in names.items() if k != current.variable}
-            source = rename_variables(current.source, names)
-            changes: dict[str, Any] = {"source": source}
-            for part in ("predicate", "projection"):
-                if hasattr(current, part):
-                    changes[part] = rename_variables(getattr(current, part), inner)
-            return replace(current, **changes)
-        if isinstance(current, Reduce) and {current.accumulator, current.variable} & set(names):
-            own = (current.accumulator, current.variable)
-            inner = {k: v for k, v in names.items() if k not in own}
-            changes = {k: rename_variables(getattr(current, k), names) for k in _OUTSIDE}
-            return replace(current, body=rename_variables(current.body, inner), **changes)
-        if isinstance(current, (SetProperties, SetLabels, RemoveLabels)) and (
-            current.variable in names
-        ):
-            part = "value" if isinstance(current, SetProperties) else "dynamic"
-            changed = {part: rename_variables(getattr(current, part), names)}
-            return replace(current, variable=names[current.variable], **changed)
-        if isinstance(current, Lambda):
-            inner = {k: v for k, v in names.items() if k not in current.variables}
-            return replace(current, body=rename_variables(current.body, inner))
-        if isinstance(current, (NodePattern, RelationshipPattern)) and (
-            current.variable is not None and current.variable in names
-        ):
-            parts = {
-                part: rename_variables(getattr(current, part), names)
-                for part in ("properties", "test", "where", "filter", "search")
-                if hasattr(current, part)
-            }
-            return replace(current, variable=names[current.variable], **parts)
-        return None
-
-    return rewrite(node, visit)
-
-
-def _parts(node: Any) -> list[Any]:
-    """The nodes directly below a node or in a tuple, those in tuples within it included."""
-    if isinstance(node, tuple):
-        values = list(node)
-    else:
-        values = [getattr(node, name) for name in field_names(type(node)) or ()]
-    found: list[Any] = []
-    while values:
-        value = values.pop(0)
-        if isinstance(value, tuple):
-            values[:0] = value
-        elif field_names(type(value)) is not None:
-            found.append(value)
-    return found
+    return all(is_plain(part, scope) for part in nodes_below(expression))

@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.planner.context import Statistics, has_pattern
+from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.syntax import (
     AnyLabel,
     Binary,
@@ -30,6 +30,7 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import alternatives, conjuncts_of, joined, names_of
+from rayft.graph.cypher.syntax.variables import has_pattern
 
 __all__ = ["label_alternatives", "label_conjuncts", "label_share", "label_test", "named_by"]
 

@@ -14,15 +14,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import (
-    PLAIN,
-    PlannerContext,
-    Scope,
-    Statistics,
-    all_of,
-    conjuncts,
-    is_plain,
-)
+from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, Statistics, is_plain
 from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
 from rayft.graph.cypher.planner.matching.patterns import plan_matches, plan_pattern
 from rayft.graph.cypher.planner.projection import plan_projection
@@ -57,6 +49,8 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import all_of
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PlannedQuery", "plan_clauses", "plan_query"]

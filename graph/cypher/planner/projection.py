@@ -22,17 +22,7 @@ from rayft.graph.cypher.plan import (
     Recall,
     Sort,
 )
-from rayft.graph.cypher.planner.context import (
-    PATTERNS,
-    PLAIN,
-    PlannerContext,
-    Scope,
-    conjuncts,
-    free_variables,
-    is_plain,
-    rename_variables,
-    rewrite,
-)
+from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, is_plain
 from rayft.graph.cypher.syntax import (
     CountStar,
     Expression,
@@ -42,6 +32,8 @@ from rayft.graph.cypher.syntax import (
     Variable,
     trees,
 )
+from rayft.graph.cypher.syntax.trees import PATTERNS, conjuncts
+from rayft.graph.cypher.syntax.variables import free_variables, rename_variables, rewrite
 
 __all__ = ["plan_projection"]
 

@@ -19,7 +19,6 @@ from typing import Any
 
 from rayft.graph.cypher.algebra.effects import has_state
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
-from rayft.graph.cypher.planner.context import all_of, conjuncts, free_variables, rewrite
 from rayft.graph.cypher.syntax import (
     CallSubquery,
     Clause,
@@ -37,6 +36,8 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import all_of, free_variables, rewrite
 
 __all__ = ["filtered_early"]
 

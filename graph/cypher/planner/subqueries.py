@@ -11,16 +11,10 @@ from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.analysis.subqueries import imported_names
-from rayft.graph.cypher.planner.context import (
-    PLAIN,
-    PlannerContext,
-    Scope,
-    has_pattern,
-    is_plain,
-    rename_variables,
-)
+from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, is_plain
 from rayft.graph.cypher.syntax import CallSubquery, Clause, Foreach, Merge, Query, Set, SingleQuery
 from rayft.graph.cypher.syntax.trees import declared_anew, returns_rows
+from rayft.graph.cypher.syntax.variables import has_pattern, rename_variables
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PartPlanner", "plan_call", "plan_foreach", "plan_once", "subquery_part"]

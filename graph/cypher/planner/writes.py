@@ -6,13 +6,7 @@ from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import reads_structure
-from rayft.graph.cypher.planner.context import (
-    PLAIN,
-    PlannerContext,
-    Scope,
-    free_variables,
-    rewrite,
-)
+from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope
 from rayft.graph.cypher.planner.nested_updates import with_nested_updates
 from rayft.graph.cypher.syntax import (
     AddToMap,
@@ -40,6 +34,7 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import assigned
+from rayft.graph.cypher.syntax.variables import free_variables, rewrite
 from rayft.graph.values.vector import Kind
 
 __all__ = ["plan_create", "plan_delete", "plan_merge", "plan_remove", "plan_set"]

@@ -14,8 +14,8 @@ from functools import partial
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.operators.profile import Measured, Profile
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.reports.plan_details import INDEXED, arrow, details
 from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV

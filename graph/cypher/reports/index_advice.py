@@ -13,8 +13,8 @@ from functools import cache
 from typing import Final, NamedTuple
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.parser.lexer import ANY_NAMES, tokenize
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.context import IndexUse
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import statistics_of

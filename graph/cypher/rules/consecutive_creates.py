@@ -11,9 +11,10 @@ one statement have hundreds of such clauses in a row.
 
 from __future__ import annotations
 
+from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import has_state, reads_structure
 from rayft.graph.cypher.plan import Create, Plan
-from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["consecutive_creates"]
 
@@ -21,8 +22,7 @@ __all__ = ["consecutive_creates"]
 def consecutive_creates(plan: Plan) -> Plan:
     if isinstance(plan, Create) and isinstance(plan.input, Create):
         below = plan.input
-        made = {node.variable for node in below.nodes}
-        made |= {relationship.variable for relationship in below.relationships}
+        made = bound_by(below)
         new = (*plan.nodes, *plan.relationships)
         if not (made & free_variables(new) or reads_structure(new) or has_state(new)):
             nodes = below.nodes + plan.nodes

@@ -36,14 +36,15 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random_step, steps
+from rayft.graph.cypher.algebra.properties import streams_in_order
 from rayft.graph.cypher.plan.terms import terms_of
+from rayft.graph.cypher.plan.walk import with_children
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
-from rayft.graph.cypher.rules.counted_patterns import Gathered, bound_by, only_narrows, read_for
+from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
 from rayft.graph.cypher.rules.ends import ends
-from rayft.graph.cypher.rules.row_order import streams_in_order
-from rayft.graph.cypher.rules.walk import with_children
 from rayft.graph.cypher.rules.weighted_aggregates import (
     heeds_duplicates,
     measurable,
@@ -59,6 +60,7 @@ from rayft.graph.cypher.syntax import (
     Literal,
     Variable,
 )
+from rayft.graph.cypher.syntax.variables import Names
 from rayft.graph.values.vector import Kind
 
 __all__ = ["count_matches"]
@@ -93,7 +95,6 @@ _PASSING = (
 )
 # The steps whose variables are never null.
 _MATCHING = (p.BuildPath, p.Expand, p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
-Names = frozenset[str]
 
 
 def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
@@ -540,7 +541,7 @@ def _marked(step: Any, name: str, mark: str) -> p.Plan | None:
         fields = ("source", "relationship", "target", "variable")
         if name in [getattr(step, field, None) for field in fields]:
             return step
-    elif name in (*bound_by(step), getattr(step, "variable", None)):
+    elif name in bound_by(step):
         return None
     below = _marked(step.input, name, mark) if name else None
     if below is None or below is step.input:

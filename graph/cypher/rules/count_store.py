@@ -28,8 +28,8 @@ from rayft.graph.cypher.plan import (
     RelationshipScan,
     RollUp,
 )
-from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import Binary, Direction, Literal, Property, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["count_store"]
 

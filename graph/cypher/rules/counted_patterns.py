@@ -7,14 +7,12 @@ node's own plan. A step that is none of these ends the pattern.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
-from rayft.graph.cypher.rules.columns import argument_names
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
@@ -25,17 +23,13 @@ from rayft.graph.cypher.syntax import (
     Unary,
     Variable,
 )
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.base.nested_values import top_keys_of
 
-__all__ = ["Gathered", "bound_by", "only_narrows", "read_for"]
+__all__ = ["Gathered", "only_narrows"]
 
 _LINKS_MAX = 16
 _OF_ONE_NODE = (p.Expand, p.Extend, p.Filter, p.Optional, p.RollUp, p.SemiApply, p.VariableExpand)
-
-
-def read_for(step: Any, needed: Iterable[str]) -> frozenset[str]:
-    """The columns that a step needs of its input, in order to give ``needed``."""
-    return argument_names(replace(step, input=p.Argument()), tuple(needed))
 
 
 def only_narrows(step: p.Plan) -> bool:
@@ -43,18 +37,6 @@ def only_narrows(step: p.Plan) -> bool:
     if isinstance(step, p.Project):
         return all(value == Variable(name) for name, value in step.items)
     return isinstance(step, p.Prune)
-
-
-def bound_by(step: p.Plan) -> tuple[str, ...]:
-    """The columns that one of the steps which a node's plan may have adds."""
-    if isinstance(step, (p.Expand, p.VariableExpand)):
-        names = step.relationship, None if step.into else step.target, getattr(step, "length", None)
-        return tuple(filter(None, names))
-    if isinstance(step, p.Optional):
-        return tuple(name for name, _ in step.nulls)
-    if isinstance(step, p.Extend):
-        return tuple(name for name, _ in step.items)
-    return (step.name,) if isinstance(step, p.RollUp) else ()
 
 
 class Gathered:

@@ -24,8 +24,9 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import NODES, has_state, is_random, is_write, steps
-from rayft.graph.cypher.rules.counted_patterns import bound_by
+from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.effects import NODES, has_state, is_random, steps, writes
+from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.rules.partial_aggregates import in_two_steps
 from rayft.graph.cypher.syntax import Binary, Expression, Property, Variable
 from rayft.graph.storage.schema import NODE, RELATIONSHIP
@@ -49,12 +50,12 @@ _LINEAR += (p.AsEntity, p.BuildPath, p.Degree, p.Expand, p.Repeat, p.StepNodes, 
 
 def is_pure(plan: p.Plan) -> bool:
     """Whether a plan gives the same rows wherever and however often it runs on one root."""
-    return not is_random(plan) and not any(map(is_write, steps(plan)))
+    return not is_random(plan) and not writes(plan)
 
 
 def is_row_by_row(plan: p.Plan) -> bool:
     """Whether a plan begins with a scan, and its parts have its rows without any merge."""
-    chain = _chain(plan)
+    chain = chain_of(plan)
     first = _first_scan(chain)
     if first is None or not isinstance(chain[first], _SCANS) or has_state(plan):
         return False
@@ -67,13 +68,13 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     A UNION has some only below a step that needs all rows. Otherwise a later branch could not go
     back to one piece, since rows have left.
     """
-    chain = _chain(plan)
+    chain = chain_of(plan)
     if isinstance(union := chain[0], p.Union):
         is_held = any(isinstance(step, (p.Aggregation, p.Sort, p.Top)) for step in chain)
         if not is_held or _is_limited(chain):
             return plan
         parts = tuple(divided(part, is_unique) for part in union.parts)
-        return _stacked(replace(union, parts=parts), chain[1:])
+        return stacked(chain[1:], replace(union, parts=parts))
     chain = [step for each in chain for step in _anchored(each)]
     first = _first_scan(chain)
     if first is None:
@@ -93,7 +94,7 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
         identities, end = identities_after, end + 1
     if _is_limited(chain[end:]):
         return plan
-    below = _stacked(chain[0], chain[1 : first + 1])
+    below = stacked(chain[1 : first + 1], chain[0])
     if isinstance(scan, _LOOKUPS):
         below = p.InPart(below, scan.variable, rows=scan.rows)
     is_linear = first == 1 and _is_linear(scan, chain[first + 1 : end])
@@ -101,24 +102,10 @@ def divided(plan: p.Plan, is_unique: IsUnique) -> p.Plan:
     def gather(part: p.Plan) -> p.Plan:
         return p.Gather(part, entity, label, is_linear, tuple(unique_keys), rows=part.rows)
 
-    below = _stacked(below, chain[first + 1 : end])
+    below = stacked(chain[first + 1 : end], below)
     if end == len(chain):
         return gather(below)
-    return _stacked(_merged(replace(chain[end], input=below), gather), chain[end + 1 :])
-
-
-def _chain(plan: Any) -> list[Any]:
-    """The steps through which a plan's rows pass, beginning with the lowest."""
-    found = [plan]
-    while hasattr(found[-1], "input"):
-        found.append(found[-1].input)
-    return found[::-1]
-
-
-def _stacked(plan: p.Plan, chain: list[Any]) -> p.Plan:
-    for step in chain:
-        plan = replace(step, input=plan)
-    return plan
+    return stacked(chain[end + 1 :], _merged(replace(chain[end], input=below), gather))
 
 
 def _first_scan(chain: list[Any]) -> int | None:
@@ -145,10 +132,10 @@ def _anchored(step: Any) -> Iterator[p.Plan]:
     if not isinstance(step, p.CountMatches) or step.anchored:
         yield step
         return
-    node, listing = step.pattern.nodes[0], _chain(step.inner)
+    node, listing = step.pattern.nodes[0], chain_of(step.inner)
     at = _first_scan(listing)
     scan = None if at is None else listing[at]
-    is_first = all(isinstance(below, (p.Argument, p.Prune)) for below in _chain(step.input))
+    is_first = all(isinstance(below, (p.Argument, p.Prune)) for below in chain_of(step.input))
     if (
         at is None
         or not is_first
@@ -165,7 +152,7 @@ def _anchored(step: Any) -> Iterator[p.Plan]:
     walk = p.Expand(
         p.Argument(), node, scan.variable, scan.target, scan.types, scan.direction, rows=scan.rows
     )
-    yield replace(step, anchored=True, inner=_stacked(walk, listing[at + 1 :]))
+    yield replace(step, anchored=True, inner=stacked(listing[at + 1 :], walk))
 
 
 def _is_row_wise(step: p.Plan) -> bool:
@@ -208,14 +195,7 @@ def _identities(step: p.Plan, known: _Identities, is_unique: Callable[[str], boo
 
     if isinstance(step, (p.Aggregation, p.Project)):
         return computed(step.keys if isinstance(step, p.Aggregation) else step.items)
-    if isinstance(step, p.CountMatches):
-        bound = {*step.pattern.nodes[int(step.anchored) :], *(m.name for m in step.measures)}
-    elif isinstance(step, (p.Degree, p.Unwind)):
-        bound = {step.name if isinstance(step, p.Degree) else step.variable}
-    elif isinstance(step, (p.Filter, p.Prune, p.SemiApply)):
-        bound = set()
-    elif not (bound := {*bound_by(step)}) and not isinstance(step, p.Expand):
-        return {}
+    bound = bound_by(step)
     kept = {name: key for name, key in known.items() if name not in bound}
     return kept | computed(step.items) if isinstance(step, p.Extend) else kept
 

@@ -26,10 +26,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import read_for
 from rayft.graph.cypher.algebra.effects import is_row_wise
-from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.plan.walk import with_children
 from rayft.graph.cypher.rules.reach import ignores_duplicates
-from rayft.graph.cypher.rules.walk import with_children
+from rayft.graph.cypher.syntax.variables import Names, free_variables
 
 __all__ = ["ends"]
 
@@ -37,7 +38,6 @@ __all__ = ["ends"]
 _HOPS_MIN = 3
 _WALKS_MIN = 2_000
 _ROW_WISE = (p.Filter, p.Extend, p.Project, p.Prune)
-Names = frozenset[str]
 
 
 def ends(plan: p.Plan, limited: bool = False) -> p.Plan:
@@ -47,26 +47,15 @@ def ends(plan: p.Plan, limited: bool = False) -> p.Plan:
     )
     if ignores_duplicates(plan) and not limited:
         assert isinstance(plan, (p.Distinct, p.Aggregation))
-        plan = replace(plan, input=_below(plan.input, _asked(plan)))
+        plan = replace(plan, input=_below(plan.input, read_for(plan, ())))
     return with_children(plan, lambda child: ends(child, limited))
-
-
-def _asked(plan: p.Plan) -> Names:
-    """At least the columns that a node reads."""
-    if isinstance(plan, (p.Distinct, p.Prune)):
-        return frozenset(plan.names)
-    if isinstance(plan, p.Filter):
-        return free_variables(plan.predicate)
-    if isinstance(plan, p.Aggregation):
-        asked = tuple(expression for _, expression in plan.keys)
-        return free_variables((*asked, *(item.arguments for item in plan.aggregates)))
-    assert isinstance(plan, (p.Extend, p.Project))
-    return free_variables(tuple(expression for _, expression in plan.items))
 
 
 def _below(plan: p.Plan, needed: Names) -> p.Plan:
     if isinstance(plan, _ROW_WISE) and is_row_wise(plan):
-        return replace(plan, input=_below(plan.input, needed | _asked(plan)))
+        return replace(
+            plan, input=_below(plan.input, needed | read_for(plan, getattr(plan, "names", ())))
+        )
     if isinstance(plan, p.VariableExpand) and _may_pool(plan, needed):
         return replace(plan, pooled=True)
     if not isinstance(plan, p.Expand):

@@ -31,39 +31,22 @@ from itertools import count, takewhile
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import has_state, is_random
+from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.effects import has_state, is_random, is_write, writes
+from rayft.graph.cypher.algebra.properties import is_single, keeps_order
+from rayft.graph.cypher.plan.walk import stacked, with_children
 from rayft.graph.cypher.planner.access_paths.indexes import property_of
-from rayft.graph.cypher.planner.context import Statistics, free_variables
+from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.rules.ordered_access import Wanted, ordered_access
-from rayft.graph.cypher.rules.top import stacked, subject_of, value_below
+from rayft.graph.cypher.rules.top import subject_of, value_below
 from rayft.graph.cypher.rules.turned_patterns import beginning_at
-from rayft.graph.cypher.rules.walk import with_children
 from rayft.graph.cypher.syntax import Expression, IsNull, Literal, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["index_order"]
 
-# Steps that give their rows in the order of their input.
-_KEEP_ORDER = (
-    p.AsEntity,
-    p.BoundRelationship,
-    p.BuildPath,
-    p.Cartesian,
-    p.Distinct,
-    p.Expand,
-    p.Extend,
-    p.Filter,
-    p.HashJoin,
-    p.IdSeek,
-    p.IndexIn,
-    p.IndexRange,
-    p.IndexSeek,
-    p.Project,
-    p.RollUp,
-    p.SemiApply,
-    p.Unwind,
-)
 # Steps whose rows each come from one input row, in no certain order.
-_ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.StepNodes, p.VariableExpand)
+_ROW_WISE = (p.Apply, p.Optional, p.Repeat, p.ShortestPath, p.VariableExpand)
 _LEAVES = (p.NodeLabelScan, p.RelationshipScan, p.IndexSeek, p.IndexRange)
 # Where duplicates do not matter, ``ends.py`` does better than to walk longer chains.
 _PLAIN_EXPANSIONS_MAX = 2
@@ -177,14 +160,7 @@ class _Rule:
 
     def _single(self, plan: Any) -> bool:
         """Whether a plan gives at most one row, for each outer row, and writes nothing."""
-        while (
-            isinstance(plan, (p.Filter, p.Project, p.Extend, p.RollUp, p.SemiApply, p.CountStore))
-            or (isinstance(plan, p.IndexSeek) and plan.unique)
-            or (isinstance(plan, p.IdSeek) and not plan.many)
-            or (isinstance(plan, p.Optional) and replace(self, one_row=True)._single(plan.inner))
-        ):
-            plan = plan.input
-        return isinstance(plan, p.Argument) and self.one_row
+        return self.one_row and is_single(plan) and not writes(plan)
 
     def _rebuilt(self, trace: _Trace, leaf: p.Plan) -> p.Plan:
         upward = trace.steps[::-1]
@@ -222,7 +198,7 @@ def _traced(plan: Any, order: Order, statistics: Statistics | None) -> _Trace | 
         order = [(value_below(plan, value), descending) for value, descending in order]
         if _loses_order(plan, subject_of(order[0][0])):
             highest_loose = len(steps) if highest_loose is None else highest_loose
-        elif not isinstance(plan, _KEEP_ORDER) or (highest_loose is not None and _spans_rows(plan)):
+        elif not _hands_order_on(plan) or (highest_loose is not None and _spans_rows(plan)):
             return None
         steps.append(plan)
         plan = plan.input
@@ -252,6 +228,12 @@ def _loses_order(plan: p.Plan, variable: str | None) -> bool:
     return isinstance(plan, _ROW_WISE)
 
 
+def _hands_order_on(step: p.Plan) -> bool:
+    """Whether a step keeps the order, and may get other rows first, or run in a ``KeepOrder``."""
+    is_fixed = is_write(step) or isinstance(step, (p.Argument, p.KeepOrder, p.Recall))
+    return keeps_order(step) and not is_fixed
+
+
 def _spans_rows(plan: p.Plan) -> bool:
     """Whether a step holds something for all its input, so that it cannot run chunk by chunk."""
     return isinstance(plan, (p.Distinct, p.Cartesian, p.HashJoin))
@@ -269,7 +251,7 @@ def _key(value: Expression | None, variable: str) -> str | None:
 def _known(trace: _Trace) -> frozenset[str]:
     """Variables that are bound before the leaf, as the filters right above it show."""
     filters = takewhile(lambda step: isinstance(step, p.Filter), reversed(trace.steps))
-    bound = {getattr(trace.leaf, name, None) for name in ("variable", "source", "target")}
+    bound = bound_by(trace.leaf)
     return free_variables(tuple(step.predicate for step in filters)) - bound
 
 

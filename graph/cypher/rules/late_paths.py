@@ -19,29 +19,16 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.effects import has_state, parts
-from rayft.graph.cypher.planner.context import free_variables
-from rayft.graph.cypher.rules.columns import argument_names
+from rayft.graph.cypher.algebra.columns import bound_by, read_for
+from rayft.graph.cypher.algebra.effects import has_state
+from rayft.graph.cypher.plan.walk import chain_of, own_parts
 from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Literal, Variable
 from rayft.graph.cypher.syntax.trees import all_nodes, bound_variables, substitute
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["late_paths"]
 
 _Step = p.Filter | p.Extend | p.Project | p.Aggregation | p.SemiApply
-
-# Steps that hand on the columns of their input.
-_HANDING_ON = (
-    p.BuildPath,
-    p.Expand,
-    p.Extend,
-    p.Filter,
-    p.RelationshipScan,
-    p.Repeat,
-    p.RollUp,
-    p.SemiApply,
-    p.StepNodes,
-    p.VariableExpand,
-)
 
 
 def late_paths(plan: p.Plan) -> p.Plan:
@@ -58,9 +45,9 @@ def late_paths(plan: p.Plan) -> p.Plan:
     step = _with_lengths(step, path, lists)
     if isinstance(step, p.Project):
         return _lengths_first(step, path, lists)
-    if isinstance(step, p.Aggregation) or path.variable in _names_in(step):
+    if isinstance(step, p.Aggregation) or path.variable in read_for(step, ()):
         return step
-    made = {name for name, _ in step.items} if isinstance(step, p.Extend) else set()
+    made = bound_by(step)
     if made & {path.variable, *path.nodes, *path.relationships}:
         return step
     return replace(path, input=replace(step, input=path.input), rows=step.rows)
@@ -87,7 +74,7 @@ def _lengths_first(step: p.Project, path: p.BuildPath, lists: set[str]) -> p.Pla
         for name, value in step.items
         if set() < free_variables(value) <= lists and not isinstance(value, Variable)
     }
-    if not early or path.variable not in _names_in(step) or has_state(step.items):
+    if not early or path.variable not in read_for(step, ()) or has_state(step.items):
         return step
     items = tuple(
         (name, Variable(early[name][0]) if name in early else e) for name, e in step.items
@@ -99,36 +86,19 @@ def _lengths_first(step: p.Project, path: p.BuildPath, lists: set[str]) -> p.Pla
 def _lists_among(path: p.BuildPath) -> set[str]:
     """Those of a path's columns of relationships that hold lists; none if that is not known."""
     unknown, lists = set(path.relationships), set()
-    step: Any = path.input
-    while unknown and isinstance(step, _HANDING_ON):
+    for step in reversed(chain_of(path.input)):
+        found = unknown & bound_by(step)
         if isinstance(step, (p.VariableExpand, p.Repeat)):
-            name = step.relationships if isinstance(step, p.Repeat) else step.relationship
-            lists |= unknown & {name}
-            unknown -= {name}
-        elif isinstance(step, p.Expand):
-            unknown -= {step.relationship}
-        elif isinstance(step, p.RelationshipScan):
-            unknown -= {step.variable}
-        elif isinstance(step, p.Extend) and unknown & dict(step.items).keys():
+            lists |= found
+        elif found and not isinstance(step, (p.Expand, p.RelationshipScan)):
             break
-        step = step.input
+        unknown -= found
     return set() if unknown else lists
-
-
-def _own_parts(step: Any) -> tuple[Any, ...]:
-    return tuple(part for part in parts(step) if part is not step.input)
-
-
-def _names_in(step: Any) -> frozenset[str]:
-    """The variables that a step reads."""
-    if not isinstance(step, p.SemiApply):
-        return free_variables(_own_parts(step))
-    return argument_names(step.inner, ())
 
 
 def _with_lengths(step: _Step, path: p.BuildPath, lists: set[str]) -> _Step:
     """The step with the sizes of the path's ``lists`` in place of its length."""
-    expressions = [node for node in all_nodes(_own_parts(step)) if isinstance(node, Expression)]
+    expressions = [node for node in all_nodes(own_parts(step)) if isinstance(node, Expression)]
     if any(not lists.isdisjoint(bound_variables(each)) for each in expressions):
         return step
     sizes = [_call("size", Variable(name)) for name in path.relationships if name in lists]

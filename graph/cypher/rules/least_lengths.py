@@ -18,9 +18,9 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.reach import ignores_duplicates
 from rayft.graph.cypher.syntax import Binary, Expression, FunctionCall, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.values.vector import Kind
 
 __all__ = ["least_lengths"]

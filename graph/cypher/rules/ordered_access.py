@@ -19,14 +19,10 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.access_paths.indexes import bounds, equalities
-from rayft.graph.cypher.planner.context import (
-    IndexUse,
-    Statistics,
-    all_of,
-    conjuncts,
-    free_variables,
-)
+from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.syntax import Binary, Expression, HasLabels, IsNull, Property, Variable
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import all_of, free_variables
 from rayft.graph.storage.base.nested_values import path_keys
 
 __all__ = ["Wanted", "ordered_access"]

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.plan.walk import walk
 
 __all__ = ["multiplies"]
 
 
 def multiplies(plan: p.Plan) -> bool:
     """Whether a plan combines all rows of one part with all of another, and neither is one node."""
-    pending = [plan]
-    while pending:
-        node = pending.pop()
-        if isinstance(node, p.Cartesian) and not (_single(node.input) or _single(node.right)):
-            return True
-        pending.extend(p.children(node))
-    return False
+    products = (step for step in walk(plan) if isinstance(step, p.Cartesian))
+    return any(not (_single(step.input) or _single(step.right)) for step in products)
 
 
 def _single(plan: p.Plan) -> bool:

@@ -22,8 +22,8 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
-from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.syntax import PathMode
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["IGNORE_DUPLICATES", "ignores_duplicates", "reach"]
 

@@ -13,12 +13,12 @@ from __future__ import annotations
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.syntax import Direction, Variable
+from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.properties import keeps_order, key_behind, repeats_no_rows
+from rayft.graph.cypher.syntax import Direction
 
 __all__ = ["is_repeatable"]
 
-_KEEPING: tuple[type, ...] = (p.AsEntity, p.BuildPath, p.Degree, p.Extend, p.Filter, p.Project)
-_KEEPING += (p.Prune, p.RollUp, p.SemiApply, p.Unwind)
 # These choose one of several equally good answers.
 _CHOOSING = (p.SelectPaths, p.ShortestPath)
 _EXACT = frozenset(("count", "max", "min", "percentilecont", "percentiledisc"))
@@ -83,7 +83,7 @@ def _keeps_order(step: Any) -> bool:
         return len(step.types) < 2 and step.direction is not Direction.BOTH and _is_first(step)
     if isinstance(step, (p.AllNodesScan, p.NodeLabelScan)):
         return _is_first(step)
-    return isinstance(step, _KEEPING)
+    return isinstance(step, p.Unwind) or (keeps_order(step) and repeats_no_rows(step))
 
 
 def _is_first(scan: Any) -> bool:
@@ -95,11 +95,7 @@ def _is_first(scan: Any) -> bool:
 
 
 def _key_behind(step: Any, key: _Key) -> _Key:
+    """Unlike a key of the algebra, this one allows for equal rows."""
     if isinstance(step, p.Project):
-        renamed = {v.name: name for name, v in step.items if isinstance(v, Variable)}
-        if key is not None and key <= renamed.keys():
-            return frozenset(renamed[name] for name in key)
-        return frozenset(name for name, _ in step.items)
-    if isinstance(step, p.Extend):
-        return key if key is not None and key.isdisjoint(dict(step.items)) else None
-    return key if isinstance(step, (p.Filter, p.Prune)) else None
+        return key_behind(key, step) or bound_by(step)
+    return key if repeats_no_rows(step) and not (key and key & bound_by(step)) else None

@@ -5,7 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.plan import Plan
+from rayft.graph.cypher.plan.walk import bottom_up, walk
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.rules.columns import prune_columns
 from rayft.graph.cypher.rules.consecutive_creates import consecutive_creates
@@ -22,7 +24,6 @@ from rayft.graph.cypher.rules.separate_aggregates import separate_aggregates
 from rayft.graph.cypher.rules.stages import in_stages
 from rayft.graph.cypher.rules.top import limit_early, top
 from rayft.graph.cypher.rules.values import by_value
-from rayft.graph.cypher.rules.walk import bottom_up
 
 __all__ = ["RULES", "rewrite_plan"]
 
@@ -33,33 +34,43 @@ class _Given(NamedTuple):
     names: tuple[str, ...]
     statistics: Statistics
     one_row: bool
+    kinds: set[type]  # of the steps that the planner has made
 
 
 _Rule = Callable[[Plan, _Given], Plan]
 
 
-def _at_each_node(rule: Callable[[Plan], Plan]) -> _Rule:
-    return lambda plan, _: bottom_up(plan, rule)
+def _with_any(rule: _Rule, *kinds: type) -> _Rule:
+    """A rule that has nothing to do unless the planner has made a step of one of these kinds."""
+    return lambda plan, given: plan if given.kinds.isdisjoint(kinds) else rule(plan, given)
+
+
+def _at_each_node(rule: Callable[[Plan], Plan], *kinds: type) -> _Rule:
+    return _with_any(lambda plan, _: bottom_up(plan, rule), *kinds)
 
 
 # A test runs statements with and without each of these.
 RULES: dict[str, _Rule] = {
-    "consecutive_creates": _at_each_node(consecutive_creates),
+    "consecutive_creates": _at_each_node(consecutive_creates, p.Create),
     "stages": lambda plan, _: in_stages(plan),  # the rules after this one may recurse
-    "semi_apply": _at_each_node(semi_apply),
-    "top": _at_each_node(top),
-    "count_store": _at_each_node(count_store),
-    "row_order": _at_each_node(row_order),
-    "by_value": _at_each_node(by_value),
-    "least_lengths": _at_each_node(least_lengths),
-    "index_order": lambda plan, given: index_order(plan, given.statistics, given.one_row),
-    "late_paths": _at_each_node(late_paths),
-    "limit_early": _at_each_node(limit_early),
-    "separate_aggregates": _at_each_node(separate_aggregates),
+    "semi_apply": _at_each_node(semi_apply, p.RollUp),
+    "top": _at_each_node(top, p.Sort),
+    "count_store": _at_each_node(count_store, p.Aggregation, p.RollUp),
+    "row_order": _at_each_node(row_order, p.Apply),
+    "by_value": _at_each_node(by_value, p.AllNodesScan, p.NodeLabelScan),
+    "least_lengths": _at_each_node(least_lengths, p.VariableExpand),
+    "index_order": _with_any(
+        lambda plan, given: index_order(plan, given.statistics, given.one_row),
+        p.Aggregation,
+        p.Sort,
+    ),
+    "late_paths": _at_each_node(late_paths, p.BuildPath),
+    "limit_early": _at_each_node(limit_early, p.Limit, p.Aggregation),
+    "separate_aggregates": _at_each_node(separate_aggregates, p.Aggregation),
     "prune_columns": lambda plan, given: prune_columns(plan, given.names),
-    "reach": lambda plan, _: reach(plan),
+    "reach": _with_any(lambda plan, _: reach(plan), p.Optional, p.VariableExpand),
     "count_matches": lambda plan, given: count_matches(plan, given.statistics),
-    "ends": lambda plan, _: ends(plan),
+    "ends": _with_any(lambda plan, _: ends(plan), p.Aggregation, p.Distinct),
 }
 
 
@@ -73,7 +84,7 @@ def rewrite_plan(
     Raises:
         LimitError: the plan is too large or too deep to be run.
     """
-    given = _Given(names, statistics, one_row)
+    given = _Given(names, statistics, one_row, {*map(type, walk(plan))})
     for rule in RULES.values():
         plan = rule(plan, given)
     return plan

@@ -21,7 +21,7 @@ guard makes sure that there is no 1.0 beside a 1.
 A uniqueness constraint sees the values of all rows, also one that each row holds only for a while.
 So these exceptions do not apply where a row may replace a value that it has written.
 
-What a node reads and what a write does is defined in ``../effects.py``. ``SET n += row`` is the
+What a node reads and a write does is defined in ``algebra/effects.py``. ``SET n += row`` is the
 exception: its keys are in the data. So it gets a *guard*, which looks at the maps of a chunk before
 it runs: none may have a key that anybody else looks at, unless ``n`` was found by it with the same
 value.
@@ -35,6 +35,7 @@ from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import (
     ANY_KEY,
     WRITES,
@@ -48,36 +49,13 @@ from rayft.graph.cypher.algebra.effects import (
     read_by,
     steps,
 )
-from rayft.graph.cypher.planner.context import conjuncts, free_variables
-from rayft.graph.cypher.rules.walk import with_children
+from rayft.graph.cypher.algebra.properties import keeps_order
+from rayft.graph.cypher.plan.walk import with_children
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["row_order", "streams_in_order"]
+__all__ = ["row_order"]
 
-# Nodes that give rows in the order of their input, and as soon as they have them.
-_STREAMS = (
-    p.Argument,
-    p.AsEntity,
-    p.BoundRelationship,
-    p.BuildPath,
-    p.Cartesian,
-    p.Degree,
-    p.Expand,
-    p.Extend,
-    p.Filter,
-    p.IdSeek,
-    p.IndexIn,
-    p.IndexRange,
-    p.IndexSearch,
-    p.IndexSeek,
-    p.KeepOrder,
-    p.Project,
-    p.Prune,
-    p.RollUp,
-    p.SemiApply,
-    p.Unwind,
-)
-# Nodes that give rows in the order of their input.
-_IN_ORDER = (*_STREAMS, *WRITES, p.Recall, p.RowOrder, p.Sort)
 # What finds nodes by themselves, and what may stand around it in ``_deletes_what_it_finds``.
 _FINDERS = (p.AllNodesScan, p.IndexIn, p.IndexRange, p.IndexSeek, p.IdSeek, p.NodeLabelScan)
 _PASSES_ON = (p.Argument, p.Filter, p.Prune, p.RowOrder)
@@ -115,28 +93,10 @@ def _ordered(plan: p.Plan) -> p.Plan:
     return replace(changed, input=ordered)  # type: ignore[call-arg]
 
 
-def streams_in_order(plan: p.Plan, *, renumbered: bool) -> bool:
-    """Whether an inner plan handles its argument row by row, and so can restart midway.
-
-    It restarts after a row for which enough has come. ``renumbered`` says that the rows are then
-    numbered anew, as ``Recall`` needs it.
-    """
-    passed = (*_STREAMS, p.Recall) if renumbered else _STREAMS
-    while not isinstance(plan, p.Argument):
-        if isinstance(plan, p.CountMatches):  # counts by a second node come in the order of ids
-            is_by_row = plan.apart and {*plan.outputs} <= {plan.pattern.nodes[0]}
-            if not is_by_row or not streams_in_order(plan.inner, renumbered=renumbered):
-                return False
-        elif not isinstance(plan, passed):
-            return False
-        plan = p.children(plan)[0]
-    return True
-
-
 def _keeps_order(plan: p.Plan) -> bool:
     """Whether an inner plan certainly gives its rows in the order of its argument's."""
     while not isinstance(plan, (p.Argument, p.RowOrder)):
-        if not isinstance(plan, _IN_ORDER) and not (isinstance(plan, p.Apply) and plan.writes):
+        if not keeps_order(plan) and not isinstance(plan, p.Sort):
             return False
         plan = p.children(plan)[0]
     return True
@@ -149,13 +109,9 @@ def _bound(inner: p.Plan) -> frozenset[str]:
     """Names that the inner plan binds: from there on they are not what was imported."""
     found: set[str] = set()
     for node in steps(inner):
-        for name in ("variable", "source", "target", "relationship", "path", "name"):
-            value = getattr(node, name, None)
-            if isinstance(value, str):
-                found.add(value)
-        for item in getattr(node, "items", ()):
-            if isinstance(item, tuple) and item[1] != s.Variable(str(item[0])):
-                found.add(str(item[0]))
+        items = node.items if isinstance(node, p.Project) else ()
+        if not isinstance(node, (p.Distinct, p.Recall)):
+            found |= bound_by(node) - {name for name, value in items if value == s.Variable(name)}
     return frozenset(found)
 
 

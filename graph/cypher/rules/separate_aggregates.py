@@ -27,11 +27,12 @@ from math import prod
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import is_random, is_row_wise, steps
-from rayft.graph.cypher.planner.context import free_variables
-from rayft.graph.cypher.rules.counted_patterns import bound_by
+from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
 from rayft.graph.cypher.syntax import Literal, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["separate_aggregates"]
 
@@ -76,10 +77,5 @@ def _can_run_again(step: p.Plan) -> bool:
 
 def _fan_out(plan: Any, names: frozenset[str]) -> float:
     """By how much the steps that bind one of ``names`` are expected to multiply the rows."""
-    factors = []
-    while hasattr(plan, "input"):
-        scanned = [plan.source, plan.target] if isinstance(plan, p.RelationshipScan) else []
-        if not names.isdisjoint([*bound_by(plan), *scanned, getattr(plan, "variable", "")]):
-            factors.append(plan.rows / max(plan.input.rows, 1.0))
-        plan = plan.input
-    return float(prod(factors))
+    binding = [step for step in chain_of(plan)[1:] if names & bound_by(step)]
+    return float(prod(step.rows / max(step.input.rows, 1.0) for step in binding))

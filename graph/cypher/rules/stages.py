@@ -22,10 +22,9 @@ read loses its early stop at LIMIT there. So a plan of ordinary depth is never c
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from rayft.graph.cypher.plan import Plan, PreviousStage, Stages, children
-from rayft.graph.cypher.rules.walk import with_children
+from rayft.graph.cypher.plan.walk import chain_of, with_children, with_inner_plans
 from rayft.graph.errors import LimitError
 from rayft.graph.limits import PLAN_DEPTH_MAX, PLAN_STEPS_MAX
 
@@ -63,16 +62,14 @@ def in_stages(plan: Plan) -> Plan:
 
 def _cut(top: Plan) -> Plan:
     """Cut the chain of inputs that ends with ``top``, and the chains of its inner plans."""
-    chain: list[Any] = [top]
-    while hasattr(chain[-1], "input"):
-        chain.append(chain[-1].input)
+    first, *chain = chain_of(top)
     stages: list[Plan] = []
-    below = with_children(chain.pop(), _cut)
-    for count, step in enumerate(reversed(chain)):
+    below = with_children(first, _cut)
+    for count, step in enumerate(chain):
         if count and count % _STAGE_STEPS == 0:
             stages.append(below)
             below = PreviousStage(rows=below.rows)
-        below = replace(with_children(replace(step, input=None), _cut), input=below)  # type: ignore[call-arg]
+        below = replace(with_inner_plans(step, _cut), input=below)
     return Stages((*stages, below), rows=top.rows) if stages else below
 
 

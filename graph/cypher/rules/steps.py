@@ -8,13 +8,16 @@ the write itself has bound.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import free_variables
+from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.effects import WRITES, writes
 from rayft.graph.cypher.syntax import Expression, FunctionCall, Property, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["one_step", "writes"]
+__all__ = ["one_step"]
 
-_WRITES = (p.Create, p.Delete, p.Update, p.Merge, p.WritingCall)
 _SAFE_FUNCTIONS = frozenset(("id", "elementid"))
 
 
@@ -25,28 +28,12 @@ def one_step(plan: p.Plan) -> bool:
         if isinstance(plan, p.Project):
             shown.extend(expression for _, expression in plan.items)
         plan = plan.input
-    if not isinstance(plan, _WRITES):
+    if not isinstance(plan, WRITES):
         return not writes(plan)
     if writes(plan.input) or not _single(plan):
         return False
-    bound: frozenset[str] = frozenset()
-    if isinstance(plan, (p.Create, p.Merge)):
-        bound = frozenset(
-            [node.variable for node in plan.nodes]
-            + [relationship.variable for relationship in plan.relationships]
-        )
+    bound = bound_by(replace(plan, path=None) if isinstance(plan, p.Merge) else plan)
     return all(_safe(expression, bound) for expression in shown)
-
-
-def writes(plan: p.Plan) -> bool:
-    """Whether anything in the plan changes the graph."""
-    stack = [plan]
-    while stack:
-        node = stack.pop()
-        if isinstance(node, _WRITES):
-            return True
-        stack.extend(p.children(node))
-    return False
 
 
 def _single(write: p.Plan) -> bool:

@@ -24,15 +24,15 @@ those are computed for the rows of the result alone.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import has_state
+from rayft.graph.cypher.plan.walk import stacked
 from rayft.graph.cypher.syntax import Expression, MapLiteral, MapProjection, Property, Variable
 
-__all__ = ["limit_early", "stacked", "subject_of", "top", "value_below"]
+__all__ = ["limit_early", "subject_of", "top", "value_below"]
 
 
 def top(plan: p.Plan) -> p.Plan:
@@ -81,13 +81,6 @@ def _computes(step: p.Plan, values: list[Expression]) -> bool:
     if not isinstance(step, (p.Project, p.Extend)):
         return True
     return not all(isinstance(item, Variable) or item in values for _, item in step.items)
-
-
-def stacked(steps: Sequence[Any], plan: p.Plan) -> p.Plan:
-    """``plan`` with steps on top of it, the lowest first."""
-    for step in steps:
-        plan = replace(step, input=plan)
-    return plan
 
 
 def subject_of(value: Expression | None) -> str | None:

@@ -16,9 +16,10 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import argument_names
 from rayft.graph.cypher.planner.context import Scope, Statistics
 from rayft.graph.cypher.planner.planner import plan_clauses
-from rayft.graph.cypher.rules import argument_names, rewrite_plan
+from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.syntax import CallSubquery, Clause, InTransactions, Query
 from rayft.graph.values.vector import Kind

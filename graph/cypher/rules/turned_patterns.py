@@ -14,8 +14,9 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.planner.context import Statistics, free_variables
+from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.syntax import Direction, Expression, HasLabels, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["beginning_at"]
 

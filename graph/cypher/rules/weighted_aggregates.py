@@ -11,9 +11,9 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.planner.context import free_variables
 from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
 from rayft.graph.cypher.syntax import Case, Expression, IsNull, Literal, Variable
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["heeds_duplicates", "measurable", "takes_weights", "unless_null", "with_weights"]
 

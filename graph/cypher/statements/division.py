@@ -16,11 +16,12 @@ from __future__ import annotations
 from collections.abc import Callable, Generator, Iterator
 from typing import NamedTuple
 
-from rayft.graph.cypher.compiler import compile_plan, walk
+from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, Operator
 from rayft.graph.cypher.operators.gather import DividedRun, NotDivided
 from rayft.graph.cypher.operators.parts import Outcome, equal_range, in_range
 from rayft.graph.cypher.plan import Gather, Plan
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.rules.division import divided, is_pure, is_row_by_row
 from rayft.graph.cypher.rules.repeatable import is_repeatable
 from rayft.graph.cypher.runtime.budget import QueryLimits

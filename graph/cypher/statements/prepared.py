@@ -19,10 +19,11 @@ from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import Analysed
 from rayft.graph.cypher.codegen import Generated
-from rayft.graph.cypher.compiler import compile_plan, walk
+from rayft.graph.cypher.compiler import compile_plan
 from rayft.graph.cypher.functions.definition import Functions
 from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.planner import plan_query
 from rayft.graph.cypher.planner.statistics import graph_magnitude, statistics_of
 from rayft.graph.cypher.rules import rewrite_plan

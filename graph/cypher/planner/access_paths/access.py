@@ -19,7 +19,7 @@ from rayft.graph.cypher.plan import (
 )
 from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, AccessPath, index_paths
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
-from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
+from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.labels import label_share
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, named_types
 from rayft.graph.cypher.syntax import (
@@ -40,6 +40,7 @@ from rayft.graph.cypher.syntax import (
     ValueType,
     Variable,
 )
+from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.values.vector import Kind
 
 __all__ = ["AccessPath", "best_access", "relationship_access", "selectivity"]

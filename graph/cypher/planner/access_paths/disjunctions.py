@@ -14,8 +14,9 @@ from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import HIDDEN, AccessUnion, Argument, Filter, Plan
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath, property_of
 from rayft.graph.cypher.planner.access_paths.predicates import disjuncts
-from rayft.graph.cypher.planner.context import conjuncts, free_variables, has_pattern
 from rayft.graph.cypher.syntax import Binary, Expression
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.values.vector import Kind
 
 __all__ = ["union_of", "with_disjunctions"]

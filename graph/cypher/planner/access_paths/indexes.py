@@ -33,7 +33,7 @@ from rayft.graph.cypher.plan import (
     Unwind,
 )
 from rayft.graph.cypher.planner.access_paths.predicates import members_of
-from rayft.graph.cypher.planner.context import IndexUse, Statistics, free_variables
+from rayft.graph.cypher.planner.context import IndexUse, Statistics
 from rayft.graph.cypher.syntax import (
     Binary,
     Comparison,
@@ -42,6 +42,7 @@ from rayft.graph.cypher.syntax import (
     Property,
     Variable,
 )
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.storage.base.nested_values import is_path, joined_path
 from rayft.graph.values.vector import Kind
 

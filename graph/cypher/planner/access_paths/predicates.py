@@ -11,12 +11,7 @@ from __future__ import annotations
 from functools import partial, reduce
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.planner.context import (
-    PATTERNS,
-    as_existence,
-    conjuncts,
-    free_variables,
-)
+from rayft.graph.cypher.planner.context import as_existence
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
@@ -32,7 +27,8 @@ from rayft.graph.cypher.syntax import (
     Unary,
     Variable,
 )
-from rayft.graph.cypher.syntax.trees import is_aggregate, walk
+from rayft.graph.cypher.syntax.trees import PATTERNS, conjuncts, is_aggregate, walk
+from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["cannot_fail", "disjuncts", "factors", "members_of"]
 

@@ -31,7 +31,7 @@ from rayft.graph.cypher.planner.access_paths.access import (
 )
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of, with_disjunctions
 from rayft.graph.cypher.planner.access_paths.indexes import equalities
-from rayft.graph.cypher.planner.context import Statistics, free_variables, has_pattern
+from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.labels import label_alternatives, named_by
 from rayft.graph.cypher.planner.matching.estimates import Estimates
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, flipped
@@ -42,6 +42,7 @@ from rayft.graph.cypher.syntax import (
     MatchesLabels,
     Variable,
 )
+from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.storage.base.nested_values import is_path
 from rayft.graph.values.vector import Kind
 

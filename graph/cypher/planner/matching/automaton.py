@@ -11,14 +11,7 @@ from dataclasses import replace
 
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, Transition
-from rayft.graph.cypher.planner.context import (
-    Scope,
-    all_of,
-    conjuncts,
-    free_variables,
-    has_pattern,
-    rename_variables,
-)
+from rayft.graph.cypher.planner.context import Scope
 from rayft.graph.cypher.planner.matching.pattern_graph import node_tests, step_test
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -28,6 +21,13 @@ from rayft.graph.cypher.syntax import (
     QuantifiedPath,
     RelationshipPattern,
     Variable,
+)
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import (
+    all_of,
+    free_variables,
+    has_pattern,
+    rename_variables,
 )
 
 __all__ = ["automaton_of"]

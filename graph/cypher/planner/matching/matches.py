@@ -11,7 +11,6 @@ from collections.abc import Container, Iterable, Sequence
 from typing import Any
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.planner.context import free_variables, has_pattern
 from rayft.graph.cypher.syntax import (
     Binary,
     Clause,
@@ -23,6 +22,7 @@ from rayft.graph.cypher.syntax import (
     Unary,
 )
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
+from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
 __all__ = ["apart_from_rows", "together"]
 

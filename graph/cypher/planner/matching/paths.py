@@ -13,14 +13,7 @@ from dataclasses import replace
 from math import inf
 
 from rayft.graph.cypher.plan import Argument, Plan, Repeat, SelectPaths, ShortestPath
-from rayft.graph.cypher.planner.context import (
-    PlannerContext,
-    Scope,
-    all_of,
-    conjuncts,
-    free_variables,
-    has_pattern,
-)
+from rayft.graph.cypher.planner.context import PlannerContext, Scope
 from rayft.graph.cypher.planner.matching.automaton import automaton_of
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, judged_by_steps
 from rayft.graph.cypher.syntax import (
@@ -33,6 +26,8 @@ from rayft.graph.cypher.syntax import (
     QuantifiedPath,
     RelationshipPattern,
 )
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import all_of, free_variables, has_pattern
 from rayft.graph.values.vector import Kind
 
 __all__ = ["finds_ends_first", "plan_selected", "repeat_plan", "repeated_edge", "search_plan"]

@@ -8,13 +8,6 @@ from functools import reduce
 from typing import Any
 
 from rayft.graph.cypher.plan import EDGE, FROM, STEP, STEP_COLUMNS, WALKED, WEIGHT
-from rayft.graph.cypher.planner.context import (
-    PATTERNS,
-    free_variables,
-    has_pattern,
-    rename_variables,
-    rewrite,
-)
 from rayft.graph.cypher.planner.labels import label_test, named_by
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -37,6 +30,13 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import allowed_types
+from rayft.graph.cypher.syntax.trees import PATTERNS
+from rayft.graph.cypher.syntax.variables import (
+    free_variables,
+    has_pattern,
+    rename_variables,
+    rewrite,
+)
 
 __all__ = [
     "Edge",

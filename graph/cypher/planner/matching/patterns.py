@@ -50,14 +50,7 @@ from rayft.graph.cypher.planner.access_paths.unions import (
     best_start,
     either_end,
 )
-from rayft.graph.cypher.planner.context import (
-    PLAIN,
-    PlannerContext,
-    Scope,
-    Way,
-    free_variables,
-    has_pattern,
-)
+from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, Way
 from rayft.graph.cypher.planner.labels import label_conjuncts
 from rayft.graph.cypher.planner.matching.estimates import SIDES, Estimates
 from rayft.graph.cypher.planner.matching.order import best_order
@@ -104,6 +97,7 @@ from rayft.graph.cypher.syntax import (
     Variable,
 )
 from rayft.graph.cypher.syntax.label_logic import allowed_types
+from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.values.vector import Kind
 

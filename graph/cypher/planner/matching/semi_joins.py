@@ -19,13 +19,7 @@ from rayft.graph.cypher.planner.access_paths.access import best_access
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
 from rayft.graph.cypher.planner.access_paths.predicates import disjuncts, factors
-from rayft.graph.cypher.planner.context import (
-    PlannerContext,
-    Scope,
-    all_of,
-    conjuncts,
-    has_pattern,
-)
+from rayft.graph.cypher.planner.context import PlannerContext, Scope
 from rayft.graph.cypher.syntax import (
     Expression,
     HasLabels,
@@ -35,6 +29,8 @@ from rayft.graph.cypher.syntax import (
     Quantifier,
     Variable,
 )
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import all_of, has_pattern
 from rayft.graph.values.vector import Kind
 
 __all__ = ["through_pattern"]

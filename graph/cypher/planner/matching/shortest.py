@@ -11,13 +11,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import NamedTuple
 
-from rayft.graph.cypher.planner.context import (
-    PlannerContext,
-    all_of,
-    conjuncts,
-    free_variables,
-    rename_variables,
-)
+from rayft.graph.cypher.planner.context import PlannerContext
 from rayft.graph.cypher.syntax import (
     Binary,
     Expression,
@@ -29,7 +23,8 @@ from rayft.graph.cypher.syntax import (
     RelationshipPattern,
     Unary,
 )
-from rayft.graph.cypher.syntax.trees import judges_each, names_of_path
+from rayft.graph.cypher.syntax.trees import conjuncts, judges_each, names_of_path
+from rayft.graph.cypher.syntax.variables import all_of, free_variables, rename_variables
 
 __all__ = ["Filtered", "filtered_search", "with_tests_inside"]
 

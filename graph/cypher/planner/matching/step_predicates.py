@@ -11,12 +11,6 @@ from collections.abc import Iterable
 
 from rayft.graph.cypher.algebra.effects import is_random_condition
 from rayft.graph.cypher.plan import EDGE, FROM, STEP
-from rayft.graph.cypher.planner.context import (
-    all_of,
-    free_variables,
-    has_pattern,
-    rename_variables,
-)
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, PatternGraph, Predicate
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -28,6 +22,12 @@ from rayft.graph.cypher.syntax import (
     Quantifier,
     Unary,
     Variable,
+)
+from rayft.graph.cypher.syntax.variables import (
+    all_of,
+    free_variables,
+    has_pattern,
+    rename_variables,
 )
 
 __all__ = ["length_bound", "move_into_steps"]

@@ -14,10 +14,10 @@ import numpy as np
 import pytest
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.compiler import walk
 from rayft.graph.cypher.operators.counting import cycles, operator
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.counting.room import CannotCountError
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.engine import Engine, QueryLimits

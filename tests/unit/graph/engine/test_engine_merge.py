@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.compiler import walk
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.digest import digest
 

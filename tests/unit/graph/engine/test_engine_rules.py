@@ -18,8 +18,8 @@ from engine_support import Graph, plain
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra import effects
 from rayft.graph.cypher.codegen import NEVER
+from rayft.graph.cypher.plan.walk import bottom_up
 from rayft.graph.cypher.rules import ends, rewrite
-from rayft.graph.cypher.rules.walk import bottom_up
 from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
 from tests.differential.compare import always_counting

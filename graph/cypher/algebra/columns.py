@@ -1,0 +1,197 @@
+"""The columns of a plan: which ones each step binds, which it reads, and which its input must give.
+
+``_COLUMNS`` has the names that a kind of step binds, and those that it reads apart from the
+variables of its expressions. Everything else follows from that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.plan.walk import chain_of, inner_plans, own_parts
+from rayft.graph.cypher.syntax.variables import Names, free_variables
+
+__all__ = [
+    "PROJECTIONS",
+    "SCANS",
+    "argument_names",
+    "bound_by",
+    "columns_of",
+    "narrowed",
+    "read_for",
+    "wanted_inside",
+]
+
+# The steps that find nodes or relationships without following one.
+SCANS: tuple[type, ...] = (p.AccessUnion, p.AllNodesScan, p.NodeLabelScan, p.IdSeek)
+SCANS += (p.DynamicLabelScan, p.DynamicTypeScan, p.RelationshipScan)
+SCANS += (p.IndexArea, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)
+# The steps that hand on no column of their input, unless they bind it again.
+PROJECTIONS = (p.Aggregation, p.Distinct, p.Project, p.Union)
+
+_Use = tuple[Iterable[str | None], Iterable[str | None]]  # bound and read
+
+
+def _between(step: Any, known: tuple[bool, bool], *bound: str | None) -> _Use:
+    """The use of a step between two nodes, of which some are ``known`` before it."""
+    ends = [*zip((step.source, step.target), known, strict=True)]
+    given = [end for end, is_known in ends if is_known]
+    given += [step.variable] if isinstance(step, p.BoundRelationship) else step.distinct_from
+    return (*bound, *[end for end, is_known in ends if not is_known]), given
+
+
+def _created(step: Any) -> _Use:
+    made = [new.variable for new in (*step.nodes, *step.relationships)]
+    ends = [end for link in step.relationships for end in (link.source, link.target)]
+    return [*made, *(getattr(step, "path", None) or ())[:1]], ends
+
+
+def _counted(step: p.CountMatches) -> _Use:
+    anchor = step.pattern.nodes[: int(step.anchored)]
+    found = [name for name in step.outputs if name not in anchor]
+    return (*found, step.weight, *[measure.name for measure in step.measures]), anchor
+
+
+_COLUMNS: dict[type, Callable[[Any], _Use]] = {
+    **dict.fromkeys(SCANS, lambda s: ((s.variable,), ())),
+    **dict.fromkeys((p.Create, p.Merge), _created),
+    **dict.fromkeys((p.Extend, p.Project), lambda s: (dict(s.items), ())),
+    **dict.fromkeys((p.Sort, p.Top), lambda s: ((), dict(s.items))),
+    **dict.fromkeys((p.CountStore, p.RollUp), lambda s: ((s.name,), ())),
+    **dict.fromkeys((p.Recall, p.Union), lambda s: (s.names, ())),
+    **dict.fromkeys((p.Cartesian, p.HashJoin), lambda s: (columns_of(s.right), ())),
+    **dict.fromkeys((p.ProcedureCall, p.WritingCall), lambda s: ([v for _, v in s.yields], ())),
+    p.Aggregation: lambda s: ((*dict(s.keys), *[item.name for item in s.aggregates]), ()),
+    p.Apply: lambda s: (dict(s.names), ()),
+    p.AsEntity: lambda s: ((s.variable,), (s.variable,)),
+    p.BoundRelationship: lambda s: _between(s, (s.source_bound, s.target_bound)),
+    p.BuildPath: lambda s: ((s.variable,), s.nodes + s.relationships),
+    p.CountMatches: _counted,
+    p.Degree: lambda s: ((s.name,), (s.source,)),
+    p.Distinct: lambda s: (s.names, s.names),
+    p.Expand: lambda s: _between(s, (True, s.into), s.relationship),
+    p.ExpandEnds: lambda s: ((s.target,), (s.source,)),
+    p.InPart: lambda s: ((), (s.variable,)),
+    p.KeepOrder: lambda s: (columns_of(s.inner), ()),
+    p.Optional: lambda s: (dict(s.nulls), ()),
+    p.RelationshipScan: lambda s: ((s.variable, s.source, s.target), ()),
+    p.Repeat: lambda s: _between(s, (True, s.into), s.relationships, *s.lists),
+    p.SelectPaths: lambda s: (s.names, s.ends),
+    p.ShortestPath: lambda s: _between(s, s.bound, s.relationship, s.path, s.total),
+    p.StepNodes: lambda s: ((s.begins, s.ends), (s.path,)),
+    p.Unwind: lambda s: ((s.variable,), ()),
+    p.VariableExpand: lambda s: _between(s, (True, s.into), s.relationship, s.length),
+}
+# The fields with the columns that a step makes only for whoever reads them.
+_ON_DEMAND: dict[type, tuple[str, ...]] = {
+    p.Apply: ("names",),
+    p.Expand: ("relationship", "target"),
+    p.Optional: ("nulls",),
+    p.Repeat: ("lists", "relationships"),
+    p.SelectPaths: ("names",),
+    p.ShortestPath: ("relationship", "path", "total"),
+    p.StepNodes: ("begins", "ends"),
+    p.VariableExpand: ("relationship",),
+}
+
+
+def _use(step: p.Plan) -> _Use:
+    return _COLUMNS[type(step)](step) if type(step) in _COLUMNS else ((), ())
+
+
+def _names(names: Iterable[str | None]) -> Names:
+    return frozenset([name for name in names if name is not None])
+
+
+def bound_by(step: p.Plan) -> Names:
+    """The columns that a step adds or replaces."""
+    return _names(_use(step)[0])
+
+
+def columns_of(plan: p.Plan) -> Names:
+    """The columns that a plan gives, without those that it hands on from its argument."""
+    found: Names = frozenset()
+    for step in chain_of(plan):
+        if isinstance(step, p.Prune):
+            found = found.intersection(step.names)
+        elif isinstance(step, p.Stages):
+            found = found.union(*map(columns_of, step.parts))
+        else:
+            found = bound_by(step) if isinstance(step, PROJECTIONS) else found | bound_by(step)
+    return found
+
+
+def narrowed(step: Any, needed: Names) -> Any:
+    """The step without the columns that it need not make; None if it then does nothing."""
+    is_path = isinstance(step, p.StepNodes) or (isinstance(step, p.BuildPath) and not step.acyclic)
+    if is_path and needed.isdisjoint(bound_by(step)):
+        return None
+    changes: dict[str, Any] = {}
+    for name in _ON_DEMAND.get(type(step), ()):
+        value = getattr(step, name)
+        if isinstance(value, tuple):
+            kept = [v for v in value if (v if isinstance(v, str) else v[0]) in needed]
+            changes |= {name: tuple(kept)} if len(kept) < len(value) else {}
+        elif value is not None and value not in needed and not (name == "target" and step.into):
+            changes[name] = None
+    return replace(step, **changes) if changes else step
+
+
+def wanted_inside(step: Any, needed: Names) -> Names:
+    """The columns that a step needs of its inner plans in order to give ``needed``."""
+    match step:
+        case p.RollUp():
+            return _names((step.value,))
+        case p.Repeat():
+            return frozenset((step.end, *step.steps, *step.lists))
+        case p.SelectPaths():
+            return bound_by(step) | {step.path}
+        case p.Cartesian() | p.KeepOrder():
+            return needed
+        case p.HashJoin():
+            return needed | free_variables(step.right_keys)
+        case p.CountMatches():
+            return bound_by(step).union(step.kept)
+        case p.Merge():
+            return needed | bound_by(step) | free_variables((step.on_create, step.on_match))
+    return bound_by(step)
+
+
+def read_for(step: Any, asked: Iterable[str]) -> Names:
+    """The columns that a step needs of its input, in order to give those that are ``asked``."""
+    needed = frozenset(asked)
+    if isinstance(step, p.Prune):
+        return needed.intersection(step.names)
+    if (step := narrowed(step, needed)) is None:
+        return needed
+    bound, read = map(_names, _use(step))
+    if isinstance(step, (p.Cartesian, p.HashJoin)):
+        return (needed - bound) | free_variables(getattr(step, "left_keys", ()))
+    if isinstance(step, (p.CountMatches, p.KeepOrder)):
+        return argument_names(step.inner, wanted_inside(step, needed))
+    for inner in inner_plans(step):
+        supplied = getattr(step, "row", None), getattr(step, "begin", None)
+        read |= argument_names(inner, wanted_inside(step, needed)).difference(supplied)
+    if isinstance(step, p.Apply):
+        read = read.intersection(step.imports)
+    else:
+        read |= free_variables(own_parts(step)).difference(p.STEP_COLUMNS)
+    if isinstance(step, (p.Create, p.Merge)):
+        read = (read - bound).union(getattr(step, "bound", ()))
+    return read if isinstance(step, PROJECTIONS) else (needed - bound) | read
+
+
+def argument_names(plan: p.Plan, names: Iterable[str]) -> Names:
+    """The columns that a plan needs of its argument in order to give ``names``."""
+    needed, recalled, pending = frozenset(names), set[str](), chain_of(plan)
+    while pending:
+        step = pending.pop()
+        if isinstance(step, p.Stages):
+            pending = [each for part in step.parts for each in chain_of(part)]
+        elif not isinstance(step, p.Argument):
+            recalled.update(step.names if isinstance(step, p.Recall) else ())
+            needed = read_for(step, needed)
+    return needed | recalled

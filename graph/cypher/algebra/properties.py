@@ -1,0 +1,130 @@
+"""What is certain about the rows of a plan: how many come for an input row, their key and order.
+
+In an inner plan, each of these holds for the rows that belong to one outer row. A kind of step that
+no table here names has none of the properties.
+"""
+
+from __future__ import annotations
+
+from functools import reduce
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import SCANS, bound_by
+from rayft.graph.cypher.algebra.effects import is_write
+from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.syntax import Direction, Variable
+from rayft.graph.cypher.syntax.variables import Names
+
+__all__ = [
+    "Key",
+    "drops_no_rows",
+    "is_single",
+    "keeps_order",
+    "key_behind",
+    "key_of",
+    "repeats_no_rows",
+    "streams_in_order",
+]
+
+# Columns in which no two rows agree; None if none are known. Without any, there is at most one row.
+Key = Names | None
+
+_MAPS = (p.AsEntity, p.Extend, p.Project, p.Prune, p.RollUp)
+_SELECTIONS = (p.BuildPath, p.Degree, p.Filter, p.SemiApply)
+_ONE_FOR_ONE = (*_MAPS, p.CountStore, p.Recall, p.StepNodes)
+# These give their rows in the order of their input, and hold nothing from one row to the next.
+_STREAMS: tuple[type, ...] = (*_MAPS, *_SELECTIONS, p.Argument, p.Cartesian, p.KeepOrder, p.Unwind)
+_STREAMS += (p.BoundRelationship, p.Expand)
+_STREAMS += (p.IdSeek, p.IndexIn, p.IndexRange, p.IndexSearch, p.IndexSeek)
+_ORDER_KEEPING = (*_STREAMS, *_ONE_FOR_ONE, p.Distinct, p.HashJoin)
+
+
+def repeats_no_rows(step: Any) -> bool:
+    """Whether a step gives at most one row for each input row."""
+    if isinstance(step, (p.Apply, p.Optional)):
+        return is_single(step.inner)
+    if isinstance(step, (p.IdSeek, p.IndexSeek)):
+        return step.unique if isinstance(step, p.IndexSeek) else not step.many
+    return isinstance(step, (*_ONE_FOR_ONE, *_SELECTIONS))
+
+
+def drops_no_rows(step: Any) -> bool:
+    """Whether a step gives at least one row for each input row."""
+    if isinstance(step, p.Apply) and not step.optional:
+        last = next(each for each in chain_of(step.inner)[::-1] if not drops_no_rows(each))
+        return isinstance(last, p.Argument) or (isinstance(last, p.Aggregation) and not last.keys)
+    if isinstance(step, p.BuildPath):
+        return not step.acyclic
+    return isinstance(step, (*_ONE_FOR_ONE, p.Apply, p.Optional))
+
+
+def key_behind(key: Key, step: Any) -> Key:
+    """The key of a step's rows, given that of its input."""
+    if isinstance(step, p.Argument):
+        return frozenset()
+    if isinstance(step, (p.Aggregation, p.Distinct)):
+        grouped = frozenset(step.names if isinstance(step, p.Distinct) else dict(step.keys))
+        kept = _renamed(key, step.keys) if isinstance(step, p.Aggregation) else key
+        return kept if kept is not None and kept <= grouped else grouped
+    if key is None or isinstance(step, (p.AsEntity, p.Limit, p.Sort, p.Top)):
+        return key
+    if isinstance(step, p.Project):
+        return _renamed(key, step.items)
+    if isinstance(step, p.Prune):
+        return key if key.issubset(step.names) else None
+    more, bound = _own_key(step), bound_by(step)
+    return key | more if more is not None and more <= bound and key.isdisjoint(bound) else None
+
+
+def _renamed(key: Key, items: Any) -> Key:
+    names = {value.name: name for name, value in items if isinstance(value, Variable)}
+    return frozenset(map(names.__getitem__, key)) if key is not None and key <= {*names} else None
+
+
+def _own_key(step: Any) -> Key:
+    """The key of the rows that a step gives for one input row."""
+    if isinstance(step, (p.Apply, p.Optional)):
+        return key_of(step.inner)
+    if isinstance(step, (p.Cartesian, p.HashJoin)):
+        return key_of(step.right)
+    if repeats_no_rows(step):
+        return frozenset()
+    if isinstance(step, p.Expand):
+        return None if step.relationship is None else frozenset((step.relationship,))
+    if isinstance(step, p.RelationshipScan) and step.direction is Direction.BOTH:
+        return frozenset((step.variable, step.source))
+    return frozenset((step.variable,)) if type(step) in SCANS else None
+
+
+def key_of(plan: p.Plan) -> Key:
+    unknown: Key = None
+    return reduce(key_behind, chain_of(plan), unknown)
+
+
+def is_single(plan: p.Plan) -> bool:
+    """Whether a plan gives at most one row."""
+    return key_of(plan) == frozenset()
+
+
+def keeps_order(step: p.Plan) -> bool:
+    """Whether a step gives its rows in the order of the input rows that they come from."""
+    if isinstance(step, p.CountMatches):  # counts by a second node come in the order of ids
+        is_by_row = step.apart and {*step.outputs} <= {step.pattern.nodes[0]}
+        return is_by_row and all(map(keeps_order, chain_of(step.inner)))
+    return isinstance(step, _ORDER_KEEPING) or is_write(step)
+
+
+def streams_in_order(plan: p.Plan, *, renumbered: bool) -> bool:
+    """Whether an inner plan handles its argument row by row, and so can restart midway.
+
+    It restarts after a row for which enough has come. ``renumbered`` says that the rows are then
+    numbered anew, as ``Recall`` needs it.
+    """
+    for step in chain_of(plan):
+        if isinstance(step, p.CountMatches):
+            if not keeps_order(step) or not streams_in_order(step.inner, renumbered=renumbered):
+                return False
+        elif not isinstance(step, _STREAMS) and not (renumbered and isinstance(step, p.Recall)):
+            return False
+    return True
