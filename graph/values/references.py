@@ -42,7 +42,7 @@ NESTING_LEVELS_MAX = 200
 # small in memory, since its halves are shared, and endless when written out, compared or hashed.
 ELEMENTS_MAX = 10_000_000
 # A few milliseconds of walking.
-_CHECK_ELEMENTS = 50_000
+_CHECK_ELEMENTS = 20_000
 _FETCHED_ROWS = 4_096
 
 

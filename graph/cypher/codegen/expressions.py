@@ -17,7 +17,7 @@ from rayft.graph.cypher import syntax
 from rayft.graph.cypher.algebra.effects import is_random, reads_structure
 from rayft.graph.cypher.codegen.chunks import chunk_of
 from rayft.graph.cypher.codegen.generator import ENTITIES, Generator, Row, Value
-from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
+from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun, fall_back
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.expressions import collections
 from rayft.graph.cypher.expressions.comparison import (
@@ -344,7 +344,7 @@ def _case(g: Generator, expression: syntax.Case, row: Row) -> Value:
             if subject is None:
                 taken = _truth(g, when, row).code
             else:
-                taken = g.call(equals, g.boxed(subject), evaluate_boxed(g, when, row))
+                taken = g.call(equals, g.boxed(subject), evaluate_boxed(g, when, row), "run.work")
             with g.block(f"if {taken}"):
                 g.line(f"{result} = {evaluate_boxed(g, then, row)}")
                 g.line(f"{undecided} = False")
@@ -405,7 +405,7 @@ def _compared(g: Generator, operator: str, left: Value, right: Value) -> Value:
     if operator in ("=", "<>") and left.kind is right.kind and left.kind in ENTITIES:
         same = f"{left.code} {'==' if operator == '=' else '!='} {right.code}"
         return Value(g.assign(g.unless_null(same, left, right)), Kind.BOOL)
-    code = g.call(SCALAR_COMPARISONS[operator], g.boxed(left), g.boxed(right))
+    code = g.call(SCALAR_COMPARISONS[operator], g.boxed(left), g.boxed(right), "run.work")
     if left.kind is right.kind is Kind.OBJECT:
         a, b = left.code, right.code
         alike = f"type({a}) is type({b}) in {g.constant(COMPARED_AS_IN_PYTHON)}"
@@ -464,7 +464,7 @@ def _numbers(g: Generator, expression: syntax.Expression, kind: Kind, row: Row) 
 def _is_member(run: FunctionRun, value: Any, items: Any) -> bool | None:
     if type(items) is list:
         run.spend(len(items) >> 2)
-    return collections.is_member(value, items)
+    return collections.is_member(value, items, fall_back)
 
 
 def _members(run: FunctionRun, items: Any) -> collections.Members | None:

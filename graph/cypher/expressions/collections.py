@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import operator
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -22,7 +22,8 @@ from rayft.graph.cypher.runtime.evaluation import (
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.values import Node, Relationship, semantics
-from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, objects, tighten
+from rayft.graph.values.references import NodeRef, RelationshipRef, Work, boxed, objects, tighten
+from rayft.graph.values.sizes import check_size
 from rayft.graph.values.text_vector import CODED_ROWS_MIN
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -120,9 +121,11 @@ class MapProjectionNode(Compiled):
         rows: list[dict[str, Any] | None] = [None if s is None else {} for s in subjects]
         for key, node in self.items:
             if node is None and key == "*":
-                for row, value in zip(rows, subjects, strict=True):
-                    if row is not None:
-                        row.update(properties_of(value, context) or {})
+                wider = (
+                    None if row is None else row | (properties_of(value, context) or {})
+                    for row, value in zip(rows, subjects, strict=True)
+                )
+                rows = counted(wider, context)
                 continue
             if node is None:
                 column = boxed(property_vector(subject, key, context))
@@ -249,18 +252,19 @@ _COMPARED_MEMBERS_MAX = 24
 
 
 class Members:
-    """A list prepared for IN: hash keys for scalars, the rest one by one.
+    """A list prepared for IN, as a set of group keys.
 
-    For a scalar, equality and equivalence agree (but for NaN and null), so a look-up in a set of
-    group keys decides; lists and maps may hold nulls, and go through ``equals``.
+    Equality and equivalence agree but for NaN and null. So only the lists and maps that hold one of
+    these go through ``equals``.
     """
 
-    __slots__ = ("_integers", "keys", "null", "others", "size")
+    __slots__ = ("_integers", "_unhashed", "keys", "null", "others", "size")
 
     def __init__(self, items: Sequence[Any]) -> None:
         self.size = len(items)
         self.keys: set[Any] = set()
         self.others: list[Any] = []
+        self._unhashed: list[Any] | None = None  # of ``others``, once a list or map was asked for
         self.null = False
         self._integers: IntArray | None = None
         for item in items:
@@ -290,16 +294,25 @@ class Members:
         if value is None:
             return None if self.size else False
         if isinstance(value, dict) or semantics.rank_of(value) == semantics.LIST:
-            unknown = self.null
-            for item in self.others:
-                equal = semantics.equals(value, item)
-                if equal:
-                    return True
-                unknown = unknown or equal is None
-            return None if unknown else False
+            found = self._contains_nested(value)
+            return None if self.null and not found else found
         if semantics.group_key(value) in self.keys and value == value:
             return True
         return None if self.null else False
+
+    def _contains_nested(self, value: Any) -> bool | None:
+        check_size(value)
+        if not self.others or not semantics.equals(value, value):
+            return is_member(value, self.others)
+        if self._unhashed is None:
+            check_size(self.others)
+            self._unhashed = []
+            for item in self.others:
+                if semantics.equals(item, item):
+                    self.keys.add(semantics.group_key(item))
+                else:
+                    self._unhashed.append(item)
+        return semantics.group_key(value) in self.keys or is_member(value, self._unhashed)
 
 
 class MembershipNode(BinaryNode):
@@ -322,7 +335,7 @@ class MembershipNode(BinaryNode):
                 members = _members(self.right.value(context))
                 context.cache[(self, "members")] = members
             found = None if members[0] is None else self._by_codes(left, members[0], context)
-            return self._constant(left, members[0], length) if found is None else found
+            return self._constant(left, members[0], length, context) if found is None else found
         lists = boxed(self.right.evaluate(chunk, context), length)
         return bool_vector(self._are_members(boxed(left, length), lists, context))
 
@@ -349,7 +362,7 @@ class MembershipNode(BinaryNode):
             for value, items in piece:
                 if items is None or items is not before:
                     before, members = items, None
-                    found.append(is_member(value, items))
+                    found.append(is_member(value, items, context.deadline_check))
                     continue
                 if members is None:
                     members = Members(semantics.as_list(items))
@@ -363,7 +376,10 @@ class MembershipNode(BinaryNode):
             codes = text_codes(self, left, lambda: members.of_type(str), context)
             if codes is None:
                 return for_each_text(
-                    self, left, lambda some: self._constant(some, members, len(some)), context
+                    self,
+                    left,
+                    lambda some: self._constant(some, members, len(some), context),
+                    context,
                 )
             found, valid = _among(left.codes, codes), left.codes != 0
         elif left.kind is Kind.INT and len(left) >= CODED_ROWS_MIN:
@@ -374,7 +390,9 @@ class MembershipNode(BinaryNode):
             valid &= found
         return Vector(Kind.BOOL, found, None if valid.all() or not members.size else valid)
 
-    def _constant(self, left: Vector, members: Members | None, length: int) -> Vector:
+    def _constant(
+        self, left: Vector, members: Members | None, length: int, context: Context
+    ) -> Vector:
         if members is None:
             return Vector.nulls(Kind.BOOL, length)
         if left.kind is Kind.INT or left.kind is Kind.STRING:
@@ -386,7 +404,7 @@ class MembershipNode(BinaryNode):
                 for value in left.to_list()
             ]
         else:
-            found = [members.contains(value) for value in boxed(left)]
+            found = counted(map(members.contains, boxed(left)), context)
         return bool_vector(found if len(found) == length else found * length)
 
 
@@ -407,15 +425,15 @@ def _members(items: Any) -> tuple[Members | None]:
     return (Members(semantics.as_list(items)),)
 
 
-def is_member(value: Any, items: Any) -> bool | None:
+def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -> bool | None:
     """``value IN items`` for one row: ``any(equals)``, three-valued."""
     if items is None:
         return None
     if type(value) is str and type(items) is list:  # a string equals nothing of another type
         return value in items or (None if None in items else False)
-    unknown = False
+    unknown, work = False, Work(check)
     for item in semantics.as_list(items):
-        equal = semantics.equals(value, item)
+        equal = semantics.equals(value, item, work)
         if equal:
             return True
         unknown = unknown or equal is None

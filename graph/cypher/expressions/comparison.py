@@ -30,9 +30,10 @@ from rayft.graph.cypher.runtime.evaluation import (
     Context,
     bool_vector,
     in_pieces,
+    paced,
 )
 from rayft.graph.storage.cells.heap_texts import TEXT_TESTS
-from rayft.graph.values.references import boxed
+from rayft.graph.values.references import Work, boxed
 from rayft.graph.values.semantics import UNORDERED, compare, equals
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
@@ -63,8 +64,8 @@ _PYTHON: dict[str, Pair] = {
 }
 
 
-def _unequal(a: Any, b: Any) -> bool | None:
-    equal = equals(a, b)
+def _unequal(a: Any, b: Any, work: Work | None = None) -> bool | None:
+    equal = equals(a, b, work)
     return None if equal is None else not equal
 
 
@@ -75,27 +76,27 @@ def _strictly(a: Any, order: int | None, wanted: int) -> bool | None:
     return order == wanted
 
 
-def _less(a: Any, b: Any) -> bool | None:
-    order = compare(a, b)
+def _less(a: Any, b: Any, work: Work | None = None) -> bool | None:
+    order = compare(a, b, work)
     return _strictly(a, order, -1)
 
 
-def _less_or_equal(a: Any, b: Any) -> bool | None:
-    order = compare(a, b)
+def _less_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
+    order = compare(a, b, work)
     return None if order is None else order <= 0
 
 
-def _greater(a: Any, b: Any) -> bool | None:
-    order = compare(a, b)
+def _greater(a: Any, b: Any, work: Work | None = None) -> bool | None:
+    order = compare(a, b, work)
     return _strictly(a, order, 1)
 
 
-def _greater_or_equal(a: Any, b: Any) -> bool | None:
-    order = compare(a, b)
+def _greater_or_equal(a: Any, b: Any, work: Work | None = None) -> bool | None:
+    order = compare(a, b, work)
     return None if order is None else 0 <= order != UNORDERED
 
 
-SCALAR_COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
+SCALAR_COMPARISONS: dict[str, Callable[..., bool | None]] = {
     "=": equals,
     "<>": _unequal,
     "<": _less,
@@ -170,7 +171,10 @@ def compare_vectors(
             return _numpy(operator, left, right, length)
     scalar = SCALAR_COMPARISONS[operator]
     pairs = zip(boxed(left, length), boxed(right, length), strict=True)
-    return bool_vector([scalar(a, b) for piece in in_pieces(pairs, context) for a, b in piece])
+    if a_kind is b_kind:  # both may be lists or maps
+        check = context.deadline_check
+        return bool_vector([scalar(a, b, Work(check)) for a, b in paced(pairs, context)])
+    return bool_vector([scalar(a, b) for a, b in paced(pairs, context)])
 
 
 def _numpy(operator: str, left: Vector, right: Vector, length: int) -> Vector:
@@ -261,7 +265,7 @@ class StringPredicateNode(BinaryNode):
         if subject.kind is Kind.STRING and pattern.kind is Kind.STRING and len(pattern) == 1:
             mark = pattern.data[0]
             if mark is not None and len(subject) == length:
-                texts = subject.data.tolist()
+                texts = paced(subject.data.tolist(), context)
                 return bool_vector([None if text is None else test(text, mark) for text in texts])
         left = boxed(subject, length)
         right = boxed(pattern, length)

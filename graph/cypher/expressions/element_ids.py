@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from rayft.graph.cypher.runtime.evaluation import Compiled, Context
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context, counted
 from rayft.graph.values.element_ids import node_number, relationship_number
 from rayft.graph.values.references import boxed, tighten
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -28,7 +28,7 @@ class NumbersAsked(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         database = context.root.database
         values = boxed(self.inner.evaluate(chunk, context), chunk.length)
-        return tighten([numbers_asked(value, self.kind, database) for value in values])
+        return tighten(counted((numbers_asked(v, self.kind, database) for v in values), context))
 
 
 def numbers_asked(value: Any, kind: Kind, database: str) -> Any:

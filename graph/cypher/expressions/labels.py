@@ -7,13 +7,13 @@ asked together.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from operator import contains
 from typing import Any, Protocol
 
 import numpy as np
 
-from rayft.graph.cypher.runtime.evaluation import Compiled, Context
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context, paced
 from rayft.graph.cypher.syntax import (
     AnyLabel,
     DynamicLabels,
@@ -56,7 +56,7 @@ def given_names(value: Any) -> tuple[str, ...]:
     return tuple(dict.fromkeys(names))
 
 
-def rows_by_names(values: list[Any]) -> dict[tuple[str, ...], IntArray]:
+def rows_by_names(values: Iterable[Any]) -> dict[tuple[str, ...], IntArray]:
     """The rows that name the same labels or types, in order of their first row."""
     rows: dict[tuple[str, ...], list[int]] = {}
     for row, value in enumerate(values):
@@ -224,7 +224,8 @@ class MatchesLabelsNode(Compiled):
         if all(type(value) is str and value for value in values):
             return entities.has_each(values)
         found = np.zeros(chunk.length, dtype=np.bool_)
-        for names, rows in rows_by_names(values).items():
+        for names, rows in rows_by_names(paced(values, context)).items():
+            context.deadline_check()
             some = entities.take(rows)
             found[rows] = _has_names(some, names, term.every, len(rows), context)
         return found

@@ -10,6 +10,7 @@ use the bound variable has one value for all elements of a row, and ``OncePerRow
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import chain, islice
 from typing import Any
 
 import numpy as np
@@ -25,6 +26,7 @@ from rayft.graph.cypher.runtime.evaluation import (
 )
 from rayft.graph.values.references import boxed, objects, tighten
 from rayft.graph.values.semantics import as_list
+from rayft.graph.values.sizes import own_bytes
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
 __all__ = ["ComprehensionNode", "OncePerRow", "QuantifierNode", "ReduceNode", "quantify"]
@@ -52,14 +54,13 @@ def _pieces(
 ) -> Iterator[tuple[IntArray, list[Any], Chunk]]:
     """(row of each element, elements, chunk with the bound variable) in pieces."""
     used = _used_columns(chunk, names, bound)
-    counts = [0 if items is None else len(items) for items in lists]
-    rows = np.repeat(np.arange(len(lists)), counts)
-    elements = [item for items in lists if items is not None for item in items]
-    for start in range(0, len(elements), PIECE_ROWS):
+    ends = np.cumsum([0 if items is None else len(items) for items in lists], dtype=np.int64)
+    elements = chain.from_iterable(filter(None, lists))
+    for start in range(0, int(ends[-1]) if lists else 0, PIECE_ROWS):
         if start:
             context.deadline_check()
-        piece_rows = rows[start : start + PIECE_ROWS]
-        piece = elements[start : start + PIECE_ROWS]
+        piece = list(islice(elements, PIECE_ROWS))
+        piece_rows = ends.searchsorted(np.arange(start, start + len(piece)), side="right")
         columns = {name: vector.take(piece_rows) for name, vector in used.items()}
         columns[bound] = tighten(piece)
         columns[ROW_COLUMN] = Vector(Kind.INT, piece_rows)
@@ -112,7 +113,7 @@ class ComprehensionNode(Compiled):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         lists = _lists(self.source.evaluate(chunk, context))
         results: list[Any] = []
-        counts = np.zeros(len(lists), dtype=np.int64)
+        counts, made_bytes = np.zeros(len(lists), dtype=np.int64), 0
         for rows, elements, piece in _pieces(chunk, lists, self.names, self.variable, context):
             if self.predicate is not None:
                 keep = true_rows(self.predicate.evaluate(piece, context))
@@ -127,6 +128,8 @@ class ComprehensionNode(Compiled):
                         elements = [e for e, k in zip(elements, keep.tolist(), strict=True) if k]
             if self.projection is not None:
                 elements = boxed(self.projection.evaluate(piece, context))
+            made_bytes += own_bytes(elements)
+            context.budget.expect(made_bytes)
             results.extend(elements)
             counts += np.bincount(rows, minlength=len(lists))
         if len(results) > CHUNK_ROWS:
@@ -249,6 +252,7 @@ class ReduceNode(Compiled):
             left = [row for row in rows if len(lists[row]) > position]  # type: ignore[arg-type]
             whole = len(left) == len(rows)
             rows = left
-            if position % 64 == 0:
+            if position % 64 == 0 or len(rows) > 64 or gone:
                 context.deadline_check()
+                budget.expect(own_bytes(totals) - (budget.lent_bytes - begun))
         return tighten(totals)

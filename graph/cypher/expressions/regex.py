@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 from rayft.graph.cypher.expressions.texts import for_each_text, is_coded
-from rayft.graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector
+from rayft.graph.cypher.runtime.evaluation import BinaryNode, Context, bool_vector, paced
 from rayft.graph.values.references import boxed
 from rayft.graph.values.regex_matching import (
     JavaPattern,
@@ -33,7 +33,8 @@ class RegexNode(BinaryNode):
         )
 
     def _matched(self, texts: Vector, patterns: Vector, length: int, context: Context) -> Vector:
-        left, check = boxed(texts, length), context.deadline_check
+        left = paced(boxed(texts, length), context)
+        check = context.deadline_check
         if len(patterns) == 1 and length:
             (pattern,) = boxed(patterns)
             if not isinstance(pattern, str):

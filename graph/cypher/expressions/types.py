@@ -10,7 +10,7 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.cypher.runtime.evaluation import Compiled, Context, bool_vector, in_pieces
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context, bool_vector, counted, in_pieces
 from rayft.graph.cypher.runtime.value_types import conforms
 from rayft.graph.cypher.syntax import ValueType
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed
@@ -67,7 +67,7 @@ class IsNormalizedNode(Compiled):
         vector = self.operand_node.evaluate(chunk, context)
         if vector.typed:
             return Vector.nulls(Kind.BOOL, len(vector))
-        return bool_vector([self._of(value) for value in vector.data.tolist()])
+        return bool_vector(counted(map(self._of, vector.data.tolist()), context))
 
     def _of(self, value: Any) -> bool | None:
         if not isinstance(value, str):

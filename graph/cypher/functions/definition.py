@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
+from rayft.graph.cypher.functions.demands import Demand, admit, demand_of
 from rayft.graph.cypher.functions.descriptions import Description, read_descriptions
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
@@ -96,15 +97,27 @@ class Family:
         upper = min_args if max_args == -1 else max_args
 
         def note(implementation: ImplementationT) -> ImplementationT:
+            demand = demand_of(implementation)
+            assert not (demand and needs_context), "a function with a context asks its budget"
+            call = implementation if demand is None else _admitted(implementation, demand)
+            has_context = needs_context or demand is not None
             for name in names.split():
                 key = name.lower()
                 assert key not in self.functions, f"{name} is defined twice"
                 self.functions[key] = Function(
-                    name, min_args, upper, implementation, nulls, needs_context, volatile, vector
+                    name, min_args, upper, call, nulls, has_context, volatile, vector
                 )
             return implementation
 
         return note
+
+
+def _admitted(implementation: Implementation, demand: Demand) -> Implementation:
+    def call(context: Context, *arguments: Any) -> Any:
+        admit(demand, arguments, context)
+        return implementation(*arguments)
+
+    return call
 
 
 def wrong_type(function: str, expected: str, value: Any) -> CypherTypeError:

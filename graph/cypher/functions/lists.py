@@ -12,6 +12,9 @@ from rayft.graph.cypher.functions.definition import (
     expect_list,
     expect_whole,
 )
+from rayft.graph.cypher.functions.demands import (
+    walks,
+)
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
@@ -97,6 +100,7 @@ def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list
 
 
 @FAMILY.add("toSet coll.distinct", 1)
+@walks
 def to_set(value: Any) -> list[Any]:
     """Elements are the same as for DISTINCT: 1 and 1.0 are, and null is itself."""
     first: dict[Any, Any] = {}
@@ -113,6 +117,7 @@ def _place(name: str, index: Any, most: int) -> int:
 
 
 @FAMILY.add("coll.flatten", 1, 2)
+@walks
 def flatten(value: Any, depth: Any = 1) -> list[Any]:
     levels = expect_int("coll.flatten", depth)
     if levels < 0:
@@ -127,6 +132,7 @@ def flatten(value: Any, depth: Any = 1) -> list[Any]:
 
 
 @FAMILY.add("coll.indexOf", 2)
+@walks
 def index_of(value: Any, wanted: Any) -> int:
     items = expect_list("coll.indexOf", value)
     return next((place for place, item in enumerate(items) if equals(item, wanted)), -1)
@@ -149,16 +155,19 @@ def remove(value: Any, index: Any) -> list[Any]:
 
 
 @FAMILY.add("coll.sort", 1)
+@walks
 def sort(value: Any) -> list[Any]:
     return sorted_in_pieces(expect_list("coll.sort", value), order_key)
 
 
 @FAMILY.add("coll.max", 1)
+@walks
 def greatest(value: Any) -> Any:
     return max(expect_list("coll.max", value), key=order_key, default=None)
 
 
 @FAMILY.add("coll.min", 1)
+@walks
 def least(value: Any) -> Any:
     return min(expect_list("coll.min", value), key=order_key, default=None)
 

@@ -23,6 +23,10 @@ from rayft.graph.cypher.functions.definition import (
     expect_string,
     wrong_type,
 )
+from rayft.graph.cypher.functions.demands import (
+    prints,
+    walks,
+)
 from rayft.graph.cypher.functions.uuids import random_bits
 from rayft.graph.cypher.runtime.evaluation import Context, with_nulls
 from rayft.graph.cypher.runtime.value_arithmetic import (
@@ -339,17 +343,20 @@ def is_empty(value: Any) -> bool:
 
 
 @FAMILY.add("nullIf", 2, nulls=True)
+@walks
 def null_if(value: Any, other: Any) -> Any:
     return None if semantics.equals(value, other) else value
 
 
 @FAMILY.add("valueType", 1, nulls=True)
+@walks
 def value_type(value: Any) -> str:
     """The Cypher type of a value, as ``INTEGER NOT NULL`` or ``LIST<STRING> NOT NULL``."""
     return str(type_of(value))
 
 
 @FAMILY.add("assert", 1, 2, nulls=True)
+@prints
 def assert_true(value: Any, message: Any = None) -> bool:
     """True if the expression is true; anything else ends the query."""
     if value is not True:

@@ -16,7 +16,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_whole,
     wrong_type,
 )
-from rayft.graph.cypher.runtime.evaluation import Context, counted
+from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, counted
 from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
 from rayft.graph.errors import too_large
 from rayft.graph.values.references import boxed, tighten
@@ -111,6 +111,8 @@ def to_upper(value: Any) -> str:
 # The store can search its strings as these functions would convert them.
 CASES: dict[Callable[..., Any], Callable[[str], str]] = {to_lower: str.lower, to_upper: str.upper}
 
+# A string that is put together is measured whenever it has grown by so much.
+_CHECKED_CHARS = 1 << 18
 # What Java calls white space: neither U+0085 nor spaces that forbid a line break.
 _BLANKS = (
     "\t\n\v\f\r\x1c\x1d\x1e\x1f \u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2008\u2009\u200a"
@@ -149,18 +151,22 @@ def rtrim(value: Any, characters: Any = None) -> str:
     return expect_string("rtrim", value).rstrip(_characters("rtrim", characters))
 
 
-@FAMILY.add("replace", 3, 4)
-def replace(value: Any, search: Any, replacement: Any, limit: Any = 2**63 - 1) -> str:
+@FAMILY.add("replace", 3, 4, needs_context=True)
+def replace(
+    context: Context, value: Any, search: Any, replacement: Any, limit: Any = 2**63 - 1
+) -> str:
     text = expect_string("replace", value)
     old, new = expect_string("replace", search), expect_string("replace", replacement)
     found = min(text.count(old), _not_negative("replace", "limit", limit))
-    _check_length(len(text) + found * (len(new) - len(old)))
+    _check_length(context, len(text) + found * (len(new) - len(old)))
     return text.replace(old, new, found)
 
 
-def _check_length(characters: int) -> None:
+def _check_length(context: Context, characters: int) -> None:
     if characters > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")
+    if characters > LARGE_VALUE:
+        context.budget.expect(characters)
 
 
 @FAMILY.add("string.indexOf", 2)
@@ -168,8 +174,8 @@ def index_of(value: Any, lookup: Any) -> int:
     return expect_string("string.indexOf", value).find(expect_string("string.indexOf", lookup))
 
 
-@FAMILY.add("string.join", 2)
-def join(value: Any, delimiter: Any) -> str:
+@FAMILY.add("string.join", 2, needs_context=True)
+def join(context: Context, value: Any, delimiter: Any) -> str:
     """Nulls in the list are left out."""
     between = expect_string("string.join", delimiter)
     parts = [
@@ -177,7 +183,7 @@ def join(value: Any, delimiter: Any) -> str:
         for item in expect_list("string.join", value)
         if item is not None
     ]
-    _check_length(sum(map(len, parts)) + len(between) * len(parts))
+    _check_length(context, sum(map(len, parts)) + len(between) * len(parts))
     return between.join(parts)
 
 
@@ -186,16 +192,18 @@ def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) 
     name = "string.regexReplace"
     text, new = expect_string(name, value), expect_string(name, replacement)
     parts: list[str] = []
-    size = 0
+    size = checked = 0
     try:
         for part in compile_pattern(expect_string(name, pattern)).replace(
             text, new, context.deadline_check
         ):
             parts.append(part)
             size += len(part)
-            _check_length(size)
+            if size > checked + _CHECKED_CHARS:
+                _check_length(context, checked := size)
     except ValueError as error:
         raise argument_error(name, f"in the replacement: {error}") from None
+    _check_length(context, size)
     return "".join(parts)
 
 

@@ -8,7 +8,8 @@ what they hold beyond a chunk: hash tables, sort buffers, collected lists, resul
 Expressions make values for one chunk, and most are small. Long strings and lists are counted as
 they are made (``lend``), since a chunk of them could fill the memory. The operator that evaluated
 the expression gives them back (``returned``) when its chunk has been passed on, unless somebody has
-charged for anything meanwhile: then the chunk may be held, and its values stay counted.
+charged for anything meanwhile: then the chunk may be held, and its values stay counted. All else
+that one operation makes for a chunk must fit beside them (``expect``).
 
 A statement also draws on the memory of the whole server (``SharedMemory``). It reports what it
 holds in steps of a MiB, and now and then as it runs, so a small statement never does.
@@ -291,6 +292,14 @@ class Budget:
         """Count a value that an expression makes for the chunk at hand."""
         self.lent_bytes += size_bytes
         self._count(size_bytes)
+
+    def expect(self, size_bytes: int, /) -> None:
+        """Raise ``LimitError`` unless there is room for what one operation needs meanwhile."""
+        if self.used_bytes + size_bytes > self._max or size_bytes > _REPORT_BYTES:
+            try:
+                self._count(size_bytes)
+            finally:
+                self.used_bytes -= size_bytes
 
     def spent(self, size_bytes: int, /) -> None:
         """Give back what was lent for values that are gone before their chunk is."""

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import count, islice
+from itertools import chain, count, islice
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -30,6 +30,7 @@ from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.references import boxed, concat_values, tighten, tightened
+from rayft.graph.values.sizes import own_bytes
 from rayft.graph.values.temporal.values import Moment
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
@@ -55,6 +56,7 @@ __all__ = [
     "missing_parameter",
     "narrow",
     "one_row",
+    "paced",
     "scatter",
     "with_nulls",
     "without_operands",
@@ -69,6 +71,8 @@ _KEPT_COLUMNS = frozenset({CASE_COLUMN, ROW_COLUMN})
 LARGE_VALUE = 1_000
 # Rows between two looks at the deadline: in the beginning, and at most. One row needs none.
 _FIRST_PIECE, _PIECE = 2, 256
+# Pieces of rows grow while they take less time than this.
+_PIECE_SECONDS = 0.004
 _NOTIFICATIONS_MAX = 10
 _Row = TypeVar("_Row")
 PARAMETER_MISSING = "Neo.ClientError.Statement.ParameterMissing"
@@ -112,6 +116,12 @@ class Budget(Protocol):
     def lend(self, size_bytes: int, /) -> None:
         """Count a large value that is made for one chunk."""
 
+    def expect(self, size_bytes: int, /) -> None:
+        """Raise LimitError unless there is room for what one operation needs meanwhile."""
+
+    def seconds(self) -> float:
+        """The time on the statement's clock."""
+
     def spent(self, size_bytes: int, /) -> None:
         """Give back what was lent for values that are gone before their chunk is."""
 
@@ -136,6 +146,12 @@ class _NoBudget:
 
     def lend(self, size_bytes: int, /) -> None:
         """Count nothing."""
+
+    def expect(self, size_bytes: int, /) -> None:
+        """Find room for anything."""
+
+    def seconds(self) -> float:
+        return 0.0
 
     def spent(self, size_bytes: int, /) -> None:
         """Count nothing."""
@@ -308,40 +324,58 @@ def large_bytes(value: Any) -> int:
 
 
 def counted(values: Iterable[Any], context: Context) -> list[Any]:
-    """The values, which are made meanwhile: long strings and lists are counted one by one.
+    """The values, which are made meanwhile, within the statement's time and memory.
 
-    The deadline is checked as ``in_pieces`` does.
+    Long strings and lists are counted one by one, and the rest by a sample of each piece.
     """
     found: list[Any] = []
-    add = found.append
-    rest, size = iter(values), _FIRST_PIECE
-    while True:
-        end = len(found) + size
+    rest, budget = iter(values), context.budget
+    made_bytes, lent = 0, budget.lent_bytes
+    for size in _piece_sizes(context):
+        piece = []
         for value in islice(rest, size):
             cls = type(value)
             if (cls is str or cls is list) and len(value) > LARGE_VALUE:
-                context.budget.lend(large_bytes(value))
-            add(value)
-        if len(found) < end:
-            return found
-        context.deadline_check()
-        size = min(2 * size, _PIECE)
+                budget.lend(large_bytes(value))
+            piece.append(value)
+        value = None  # or the last one would look shared
+        if len(piece) == size or budget.lent_bytes > lent:
+            made_bytes += own_bytes(piece)
+            budget.expect(made_bytes - (budget.lent_bytes - lent))
+        found += piece
+        if len(piece) < size:
+            break
+    return found
 
 
 def in_pieces(rows: Iterable[_Row], context: Context) -> Iterator[Sequence[_Row]]:
-    """The rows, with a look at the deadline between pieces of them.
-
-    A row may hold a list of millions, and then each takes long. The pieces double, so that what
-    runs after the deadline is at most as much as what ran before it.
-    """
-    rest, size = iter(rows), _FIRST_PIECE
-    while True:
+    """The rows, with a look at the deadline between pieces of them."""
+    rest = iter(rows)
+    for size in _piece_sizes(context):
         piece = tuple(islice(rest, size))
         yield piece
         if len(piece) < size:
             return
+
+
+def paced(rows: Iterable[_Row], context: Context) -> Iterator[_Row]:
+    """The rows of ``in_pieces``, one by one."""
+    return chain.from_iterable(in_pieces(rows, context))
+
+
+def _piece_sizes(context: Context) -> Iterator[int]:
+    """Yield how many rows come next, and look at the deadline after each piece.
+
+    A row may hold a list of millions, and then each takes long. So pieces grow only while they are
+    quick, and begin again with one row after a slow one.
+    """
+    seconds = context.budget.seconds
+    size = _FIRST_PIECE
+    while True:
+        begun = seconds()
+        yield size
+        size = min(4 * size, _PIECE) if seconds() - begun < _PIECE_SECONDS else 1
         context.deadline_check()
-        size = min(2 * size, _PIECE)
 
 
 def without_operands(result: Vector, lent_bytes: int, context: Context) -> Vector:

@@ -11,6 +11,7 @@ from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import order_key
+from rayft.graph.values.sizes import check_size
 
 __all__ = ["AGGREGATION"]
 
@@ -62,6 +63,7 @@ def _extreme(rows: Rows, greatest: bool) -> dict[str, Any]:
     found = [row for row in rows if row[0] is not None and row[1] is not None]
     if not found:
         return {"items": [], "value": None}
+    check_size([row[1] for row in found if type(row[1]) in (list, dict)])
     value = (max if greatest else min)((row[1] for row in found), key=order_key)
     items = [item for item, each, _ in found if order_key(each) == order_key(value)]
     limit = found[0][2]
@@ -144,6 +146,7 @@ def graph(rows: Rows) -> dict[str, list[Any]]:
     nodes: dict[Any, None] = {}
     relationships: dict[Any, None] = {}
     waiting = [row[0] for row in reversed(rows)]
+    seen: set[int] = set()  # values share their parts
     while waiting:
         value = waiting.pop()
         if type(value) is NodeRef:
@@ -153,8 +156,7 @@ def graph(rows: Rows) -> dict[str, list[Any]]:
         elif type(value) is PathRef:
             nodes.update(dict.fromkeys(map(NodeRef, value.nodes)))
             relationships.update(dict.fromkeys(map(RelationshipRef, value.relationships)))
-        elif isinstance(value, dict):
-            waiting += reversed(value.values())
-        elif type(value) in (list, tuple):
-            waiting += reversed(value)
+        elif type(value) in (list, tuple, dict) and id(value) not in seen:
+            seen.add(id(value))
+            waiting += reversed(value.values() if type(value) is dict else value)
     return {"nodes": list(nodes), "relationships": list(relationships)}

@@ -8,6 +8,9 @@ import zlib
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
+from rayft.graph.cypher.functions.demands import (
+    prints,
+)
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace, failure
 from rayft.graph.library.apoc.support.formatting import formatted
@@ -48,6 +51,7 @@ def validate_predicate(predicate: bool | None, message: str, values: List) -> bo
 
 
 def _digest(name: str) -> Callable[[List], str]:
+    @prints
     def digest(values: List) -> str:
         text = "".join("" if value is None else text_of(value) for value in values)
         return hashlib.new(name, text.encode(), usedforsecurity=False).hexdigest()

@@ -12,6 +12,10 @@ import numpy as np
 from neo4j.spatial import Point
 
 from rayft.graph.cypher.expressions.basic import type_names
+from rayft.graph.cypher.functions.demands import (
+    prints,
+    walks,
+)
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.lists import to_set
@@ -77,6 +81,7 @@ def to_relationships(value: Any) -> list[Any]:
 @CONVERSIONS.function(
     "apoc.convert.toSet(list :: ANY) :: LIST<ANY>", "The different elements of a list."
 )
+@walks
 def to_distinct(value: Any) -> list[Any]:
     return to_set(_list(value))
 
@@ -166,6 +171,7 @@ def json_text(value: Any) -> str:
 @CONVERSIONS.function(
     "apoc.convert.toJson(value :: ANY) :: STRING", "The value as JSON.", nulls=True, context=True
 )
+@prints
 def to_json(context: Context, value: Any) -> str:
     return json_text(json_value(context, value))
 
@@ -175,6 +181,7 @@ def to_json(context: Context, value: Any) -> str:
     "A map, or the properties of a node, as JSON with its keys in order.",
     context=True,
 )
+@prints
 def to_sorted_json(context: Context, value: Any, ignore_case: bool) -> str:
     held = properties_from(context, value)
     order = sorted(held, key=lambda key: (key.lower() if ignore_case else key, key))

@@ -13,7 +13,13 @@ from collections.abc import Callable, Iterator, Sequence
 from functools import cmp_to_key
 from typing import Any
 
-from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.functions.demands import (
+    ELEMENT_BYTES,
+    demands,
+    prints,
+    walks,
+)
+from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.values import (
@@ -105,11 +111,13 @@ def _extreme(coll: List, sign: int) -> Any:
 
 
 @LISTS.function("apoc.coll.max(values :: LIST<ANY>) :: ANY", "The greatest element.")
+@walks
 def greatest(values: List) -> Any:
     return _extreme(values, 1)
 
 
 @LISTS.function("apoc.coll.min(values :: LIST<ANY>) :: ANY", "The least element.")
+@walks
 def least(values: List) -> Any:
     return _extreme(values, -1)
 
@@ -255,6 +263,7 @@ def elements(call: Call, values: List, limit: int, offset: int) -> Iterator[tupl
     "Whether the list has an element with a value.",
     nulls=True,
 )
+@walks
 def contains(coll: List | None, value: Any) -> bool:
     return value is not None and identity(value) in _keys(coll or ())
 
@@ -264,6 +273,7 @@ def contains(coll: List | None, value: Any) -> bool:
     "Whether the list has all of some values.",
     nulls=True,
 )
+@walks
 def contains_all(coll: List | None, values: List | None) -> bool:
     return bool(coll) and contains_all_sorted(coll, values)
 
@@ -273,6 +283,7 @@ def contains_all(coll: List | None, values: List | None) -> bool:
     "Whether a sorted list has an element with a value.",
     nulls=True,
 )
+@walks
 def contains_sorted(coll: List | None, value: Any) -> bool:
     return contains(coll, value)
 
@@ -282,6 +293,7 @@ def contains_sorted(coll: List | None, value: Any) -> bool:
     "Whether a sorted list has all of some values.",
     nulls=True,
 )
+@walks
 def contains_all_sorted(coll: List | None, values: List | None) -> bool:
     if coll is None or values is None or any(value is None for value in values):
         return False
@@ -293,6 +305,7 @@ def contains_all_sorted(coll: List | None, values: List | None) -> bool:
     "Whether two lists have the same elements, equally often, in any order.",
     nulls=True,
 )
+@walks
 def is_equal_collection(first: List | None, second: List | None) -> bool:
     if first is None or second is None:
         return first is second
@@ -304,6 +317,7 @@ def is_equal_collection(first: List | None, second: List | None) -> bool:
     "Whether no two elements are equal.",
     nulls=True,
 )
+@walks
 def different(values: List | None) -> bool:
     return values is not None and len(_keys(values)) == len(values)
 
@@ -313,6 +327,7 @@ def different(values: List | None) -> bool:
     "Whether two elements are equal.",
     nulls=True,
 )
+@walks
 def contains_duplicates(coll: List | None) -> bool:
     return len(_keys(coll or ())) < len(coll or ())
 
@@ -322,6 +337,7 @@ def contains_duplicates(coll: List | None) -> bool:
     "The place of the first element with a value; -1 if there is none.",
     nulls=True,
 )
+@walks
 def index_of(coll: List | None, value: Any) -> int:
     if value is None:
         return -1
@@ -334,6 +350,7 @@ def index_of(coll: List | None, value: Any) -> int:
     "How many elements have a value.",
     nulls=True,
 )
+@walks
 def occurrences(coll: List | None, item: Any) -> int:
     wanted = identity(item)
     return 0 if item is None else sum(identity(each) == wanted for each in coll or ())
@@ -350,6 +367,7 @@ def _counts(coll: List | None) -> list[dict[str, Any]]:
     "Each different element as a map of item and count.",
     nulls=True,
 )
+@walks
 def frequencies(coll: List | None) -> list[dict[str, Any]]:
     return _counts(coll)
 
@@ -359,6 +377,7 @@ def frequencies(coll: List | None) -> list[dict[str, Any]]:
     "How often each element occurs, by its text.",
     nulls=True,
 )
+@prints
 def frequencies_as_map(coll: List | None) -> dict[str, int]:
     return {text_of(each["item"]): each["count"] for each in _counts(coll)}
 
@@ -368,6 +387,7 @@ def frequencies_as_map(coll: List | None) -> dict[str, int]:
     "The elements that occur more than once.",
     nulls=True,
 )
+@walks
 def duplicates(coll: List | None) -> list[Any]:
     return [each["item"] for each in _counts(coll) if each["count"] > 1]
 
@@ -377,6 +397,7 @@ def duplicates(coll: List | None) -> list[Any]:
     "The elements that occur more than once, as maps of item and count.",
     nulls=True,
 )
+@walks
 def duplicates_with_count(coll: List | None) -> list[dict[str, Any]]:
     return [each for each in _counts(coll) if each["count"] > 1]
 
@@ -385,6 +406,7 @@ def duplicates_with_count(coll: List | None) -> list[dict[str, Any]]:
 
 
 @LISTS.function("apoc.coll.toSet(coll :: LIST<ANY>) :: LIST<ANY>", "The different elements.")
+@walks
 def to_set(values: List) -> list[Any]:
     return list(_distinct(values).values())
 
@@ -394,6 +416,7 @@ def to_set(values: List) -> list[Any]:
     "The different elements of two lists.",
     nulls=True,
 )
+@walks
 def union(first: List | None, second: List | None) -> List | None:
     if first is None or second is None:
         return second if first is None else first
@@ -416,6 +439,7 @@ def union_all(first: List | None, second: List | None) -> List | None:
     "apoc.coll.subtract(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
     "The different elements of the first list that the second does not have.",
 )
+@walks
 def subtract(first: List, second: List | None) -> list[Any]:
     gone = _keys(second or ())
     return [item for key, item in _distinct(first).items() if key not in gone]
@@ -425,6 +449,7 @@ def subtract(first: List, second: List | None) -> list[Any]:
     "apoc.coll.removeAll(list1 :: LIST<ANY>, list2 :: LIST<ANY>) :: LIST<ANY>",
     "The elements of the first list that the second does not have.",
 )
+@walks
 def remove_all(first: List, second: List | None) -> list[Any]:
     gone = _keys(second or ())
     return [item for item in first if identity(item) not in gone]
@@ -435,6 +460,7 @@ def remove_all(first: List, second: List | None) -> list[Any]:
     "The different elements that both lists have.",
     nulls=True,
 )
+@walks
 def intersection(first: List | None, second: List | None) -> list[Any]:
     kept = _keys(second or ())
     return [item for key, item in _distinct(first or ()).items() if key in kept]
@@ -445,6 +471,7 @@ def intersection(first: List | None, second: List | None) -> list[Any]:
     "The different elements that only one of the lists has.",
     nulls=True,
 )
+@walks
 def disjunction(first: List | None, second: List | None) -> List | None:
     if first is None or second is None:
         return second if first is None else first
@@ -456,6 +483,7 @@ def disjunction(first: List | None, second: List | None) -> List | None:
     "apoc.coll.dropDuplicateNeighbors(list :: LIST<ANY>) :: LIST<ANY>",
     "The list without elements that equal the one before them.",
 )
+@walks
 def drop_duplicate_neighbors(items: List) -> list[Any]:
     found: list[Any] = []
     last: Any = identity(None)
@@ -474,6 +502,7 @@ def drop_duplicate_neighbors(items: List) -> list[Any]:
     "The list with the lists in it unpacked; all levels of them if recursive.",
     nulls=True,
 )
+@walks
 def flatten(coll: List | None, recursive: bool) -> list[Any]:
     found: list[Any] = []
     _unpack(coll or (), _ALL_LEVELS if recursive else _ONE_LEVEL, found)
@@ -531,10 +560,10 @@ def remove(coll: List, index: int, length: int) -> List:
 @LISTS.function(
     "apoc.coll.fill(item :: STRING, count :: INTEGER) :: LIST<ANY>", "A list of so many items."
 )
+@demands(lambda item, count: ELEMENT_BYTES * check_elements(count))
 def fill(item: str, count: int) -> list[Any]:
     if count < 0:
         raise ValueError("the number of items must not be negative.")
-    check_elements(count)
     return [item] * count
 
 
@@ -543,26 +572,28 @@ def fill(item: str, count: int) -> list[Any]:
     ":: LIST<ANY>",
     "All combinations of so many elements, or of a smallest to a greatest number of them.",
     nulls=True,
+    context=True,
 )
-def combinations(coll: List | None, fewest: int, most: int) -> list[list[Any]]:
+def combinations(context: Context, coll: List | None, fewest: int, most: int) -> list[list[Any]]:
     most = fewest if most == -1 else most
     if not coll or not 1 <= fewest <= most <= len(coll):
         return []
     sizes = range(fewest, most + 1)
-    check_elements(sum(size * math.comb(len(coll), size) for size in sizes))
-    places = range(len(coll))
-    # In the order of the last element, then of the one before it.
-    return [
-        [coll[place] for place in chosen]
-        for size in sizes
-        for chosen in sorted(itertools.combinations(places, size), key=lambda c: c[::-1])
-    ]
+    for elements in itertools.accumulate(size * math.comb(len(coll), size) for size in sizes):
+        check_elements(elements)
+    found: list[list[Any]] = []
+    for size in sizes:
+        # In the order of the last element, then of the one before it.
+        backwards = itertools.combinations(reversed(coll), size)
+        found += reversed(counted((list(reversed(chosen)) for chosen in backwards), context))
+    return found
 
 
 # ----------------------------------------------------------------------------- order
 
 
 @LISTS.function("apoc.coll.sort(coll :: LIST<ANY>) :: LIST<ANY>", "The list in order.", nulls=True)
+@walks
 def ordered(coll: List | None) -> list[Any]:
     return sorted_in_pieces(coll or (), order_key)
 
@@ -572,6 +603,7 @@ def ordered(coll: List | None) -> list[Any]:
     "Strings in the order of a dictionary.",
     nulls=True,
 )
+@prints
 def ordered_texts(coll: List | None, conf: Any) -> list[Any]:
     return sorted_in_pieces(coll or (), _dictionary_key)
 
@@ -597,8 +629,11 @@ def _compare(first: Any, second: Any) -> int:
 def _sorted_by(coll: List, names: List, read: Callable[[Any], dict[str, Any]]) -> list[Any]:
     """Sort a list by properties, descending unless a name begins with ``^``."""
     found = list(coll)
-    for name in reversed(names):
+    present = {key for item in found for key in read(item)} if len(names) > 1 else None
+    for name in reversed(dict.fromkeys(names)):
         key, upwards = name.removeprefix("^"), name.startswith("^")
+        if present is not None and key not in present:
+            continue
         by = cmp_to_key(_compare)
         found.sort(key=lambda item, key=key: by(read(item).get(key)), reverse=not upwards)  # type: ignore[misc]
     return found
@@ -619,6 +654,7 @@ def ordered_nodes(context: Context, coll: List | None, name: str) -> list[Any]:
     "Maps by a key, the greatest first, or the least if its name begins with ^.",
     nulls=True,
 )
+@walks
 def ordered_maps(coll: List | None, name: str) -> list[Any]:
     return _sorted_by(coll or (), [name], lambda item: item)
 
@@ -670,5 +706,6 @@ def random_items(context: Context, coll: List | None, count: int, again: bool) -
         return []
     check_elements(count)
     if again:
-        return context.random.choices(coll, k=count)
+        context.budget.expect(ELEMENT_BYTES * count)
+        return counted((context.random.choice(coll) for _ in range(count)), context)
     return context.random.sample(list(coll), min(count, len(coll)))

@@ -7,6 +7,11 @@ from typing import Any
 
 import numpy as np
 
+from rayft.graph.cypher.functions.demands import (
+    ELEMENT_BYTES,
+    demands,
+    walks,
+)
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.values import (
@@ -16,6 +21,7 @@ from rayft.graph.library.apoc.support.values import (
     text_of,
 )
 from rayft.graph.values.references import NodeRef
+from rayft.graph.values.sizes import check_size
 
 __all__ = ["MAPS"]
 
@@ -37,6 +43,7 @@ def _from_pairs(pairs: Iterable[Any]) -> dict[str, Any]:
 
 
 def _from_values(values: List) -> dict[str, Any]:
+    check_size(values[::2], texts=True)
     return _from_pairs(zip(values[::2], values[1::2], strict=False))
 
 
@@ -214,6 +221,7 @@ def _without(held: Map, keys: frozenset[str], deep: bool) -> dict[str, Any]:
     found = {key: value for key, value in held.items() if key not in keys}
     if not deep:
         return found
+    check_size(found)
     for key, value in list(found.items()):
         if isinstance(value, dict):
             found[key] = _without(value, keys, deep)
@@ -251,12 +259,13 @@ def remove_keys(context: Context, map: Any, keys: List, config: Map | None) -> M
     "The map without null, and without some keys and values.",
     context=True,
 )
+@walks
 def clean(context: Context, map: Any, keys: List, gone: List) -> Map:
-    refused = {identity(value) for value in gone}
+    refused, dropped = {identity(value) for value in gone}, frozenset(keys)
     return {
         key: value
         for key, value in properties_from(context, map).items()
-        if key not in keys
+        if key not in dropped
         and value is not None
         and identity(value) not in refused
         and identity(text_of(value)) not in refused
@@ -267,6 +276,7 @@ def clean(context: Context, map: Any, keys: List, gone: List) -> Map:
     "apoc.map.updateTree(tree :: MAP, key :: STRING, data :: LIST<LIST<ANY>>) :: MAP",
     "A tree of maps, to each of which data is added by the value of its key: [value, map] pairs.",
 )
+@walks
 def update_tree(tree: Map, key: str, data: List) -> Map:
     added: dict[Any, Map] = {}
     for entry in data:
@@ -290,6 +300,7 @@ def update_tree(tree: Map, key: str, data: List) -> Map:
     "apoc.map.flatten(map :: MAP, delimiter = '.' :: STRING) :: MAP",
     "A map of maps as one, with keys joined by a delimiter.",
 )
+@demands(lambda map, delimiter: check_size(map) * (ELEMENT_BYTES + len(delimiter or ".")))
 def flatten(map: Map, delimiter: str | None) -> Map:
     found: dict[str, Any] = {}
 

@@ -7,6 +7,9 @@ from collections.abc import Callable, Iterator, Mapping
 from itertools import chain
 from typing import Any
 
+from rayft.graph.cypher.functions.demands import (
+    walks,
+)
 from rayft.graph.cypher.runtime.procedure import Call
 from rayft.graph.library.apoc.support.definition import Namespace
 from rayft.graph.library.apoc.support.type_names import apoc_type
@@ -262,6 +265,7 @@ def _joins(found: Survey, properties: dict[str, Any]) -> dict[str, dict[str, Any
     "The type of a value, such as INTEGER or LIST OF STRING.",
     nulls=True,
 )
+@walks
 def type_of_value(value: Any) -> str:
     return apoc_type(value, of_value=True)
 
@@ -271,6 +275,7 @@ def type_of_value(value: Any) -> str:
     "Whether a value has a type, by the names of apoc.meta.cypher.type.",
     nulls=True,
 )
+@walks
 def is_type(value: Any, type: str) -> bool:
     return apoc_type(value, of_value=True).lower() == type.lower()
 
@@ -280,6 +285,7 @@ def is_type(value: Any, type: str) -> bool:
     "The types of the properties of a node, a relationship or a map.",
     context=True,
 )
+@walks
 def types_of_values(context: Any, held: Any) -> dict[str, str]:
     found = properties_from(context, held)
     return {key: apoc_type(value, of_value=True) for key, value in found.items()}

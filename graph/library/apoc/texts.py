@@ -16,7 +16,12 @@ import numpy as np
 import regex
 
 from rayft.graph.cypher.expressions.basic import type_names
-from rayft.graph.cypher.runtime.evaluation import Context
+from rayft.graph.cypher.functions.demands import (
+    ELEMENT_BYTES,
+    demands,
+    prints,
+)
+from rayft.graph.cypher.runtime.evaluation import Context, counted
 from rayft.graph.cypher.syntax.literals import cypher_name
 from rayft.graph.errors import LimitError
 from rayft.graph.library.apoc.support.definition import Namespace
@@ -31,7 +36,7 @@ __all__ = ["TEXTS", "camel_case"]
 TEXTS = Namespace()
 # Comparing two strings letter by letter takes as many steps as the product of their lengths.
 _STEPS_MAX = 100_000_000
-_STEPS_CHECKED = 100_000
+_STEPS_CHECKED = 20_000
 
 
 @lru_cache(maxsize=256)
@@ -80,6 +85,7 @@ def _replaced(context: Context, text: str, pattern: str | None, new: str | None)
         parts.append(part)
         size += len(part)
         check_chars(size)
+    context.budget.expect(size)
     return "".join(parts)
 
 
@@ -161,6 +167,11 @@ def regex_groups_by_name(context: Context, text: str | None, pattern: str | None
     "apoc.text.join(texts :: LIST<STRING>, delimiter :: STRING) :: STRING",
     "Strings as one, with a delimiter between them.",
 )
+@demands(
+    lambda texts, between: check_chars(
+        sum(map(len, filter(None, texts))) + len(between) * len(texts)
+    )
+)
 def join(texts: Sequence[Any], delimiter: str | None) -> str | None:
     if delimiter is None:
         return None
@@ -172,8 +183,8 @@ def join(texts: Sequence[Any], delimiter: str | None) -> str | None:
 @TEXTS.function(
     "apoc.text.repeat(item :: STRING, count :: INTEGER) :: STRING", "A string so many times."
 )
+@demands(lambda item, count: check_chars(len(item) * count))
 def repeat(item: str, count: int) -> str:
-    check_chars(len(item) * max(count, 0))
     return item * count
 
 
@@ -181,12 +192,12 @@ def repeat(item: str, count: int) -> str:
     "apoc.text.format(text :: STRING, params :: LIST<ANY>, language = 'en' :: STRING) :: STRING",
     "A text with values in its places, such as %s, %05d or %.2f.",
 )
+@prints
 def fill(text: str, values: Sequence[Any] | None, language: str) -> str:
     return text if values is None else formatted(text, values)
 
 
 def _padding(text: str, count: int, delimiter: str) -> str:
-    check_chars(count)
     return delimiter[:1] * max(count - len(text), 0)
 
 
@@ -194,6 +205,7 @@ def _padding(text: str, count: int, delimiter: str) -> str:
     "apoc.text.lpad(text :: STRING, count :: INTEGER, delimiter = ' ' :: STRING) :: STRING",
     "A string filled up to a length at its left.",
 )
+@demands(lambda text, count, delimiter: check_chars(count))
 def left_pad(text: str, count: int, delimiter: str) -> str:
     return _padding(text, count, delimiter) + text
 
@@ -202,6 +214,7 @@ def left_pad(text: str, count: int, delimiter: str) -> str:
     "apoc.text.rpad(text :: STRING, count :: INTEGER, delimiter = ' ' :: STRING) :: STRING",
     "A string filled up to a length at its right.",
 )
+@demands(lambda text, count, delimiter: check_chars(count))
 def right_pad(text: str, count: int, delimiter: str) -> str:
     return text + _padding(text, count, delimiter)
 
@@ -210,6 +223,7 @@ def right_pad(text: str, count: int, delimiter: str) -> str:
     "apoc.text.slug(text :: STRING, delimiter = '-' :: STRING) :: STRING",
     "A string with a delimiter for all that is no letter or digit.",
 )
+@demands(lambda text, delimiter: check_chars(len(text) * len(delimiter) // 2))
 def slug(text: str, delimiter: str | None) -> str | None:
     return None if delimiter is None else regex.sub(r"[^\p{L}0-9_]+", delimiter, text.strip())
 
@@ -227,11 +241,11 @@ _RANGES = {
     context=True,
     volatile=True,
 )
+@demands(lambda length, valid: ELEMENT_BYTES * check_chars(length))
 def random_text(context: Context, length: int, valid: str) -> str:
-    check_chars(length)
     for name, characters in _RANGES.items():
         valid = valid.replace(name, characters)
-    return "".join(context.random.choices(valid, k=max(length, 0)))
+    return "".join(counted((context.random.choice(valid) for _ in range(length)), context))
 
 
 # ----------------------------------------------------------------------------- case
@@ -432,10 +446,13 @@ def _jaro_winkler(context: Context, first: str, second: str) -> float:
         return 0.0
     shorter, longer = sorted((first, second), key=len)
     reach = max(len(longer) // 2 - 1, 0)
+    letters_checked = _STEPS_CHECKED // len(longer) + 1
     taken: list[int] = []
     free = [True] * len(longer)
     matched: list[str] = []
     for i, letter in enumerate(shorter):
+        if i % letters_checked == letters_checked - 1:
+            context.deadline_check()
         for j in range(max(i - reach, 0), min(i + reach + 1, len(longer))):
             if free[j] and longer[j] == letter:
                 free[j] = False
@@ -543,6 +560,7 @@ def phonetic_delta(call: Any, first: str | None, second: str | None) -> Iterator
     nulls=True,
     context=True,
 )
+@prints
 def to_cypher(context: Context, value: Any, config: dict[str, Any] | None) -> str | None:
     return _cypher(context, value, config or {})
 

@@ -11,6 +11,9 @@ from collections.abc import Callable
 from decimal import Decimal, localcontext
 from typing import Any, Final
 
+from rayft.graph.cypher.functions.demands import (
+    prints,
+)
 from rayft.graph.cypher.functions.similarity import cosine
 from rayft.graph.library.apoc.conversions import from_json
 from rayft.graph.library.apoc.numbers import ROUNDINGS
@@ -124,6 +127,7 @@ def rounded(value: float, precision: int, mode: str) -> float:
 @FUNCTIONS.function(
     "util_module.md5(values :: ANY) :: STRING", "The MD5 hash of a value, or of a list of them."
 )
+@prints
 def md5(values: Any) -> Any:
     return source_of("apoc.util.md5")[0](values if isinstance(values, list) else [values])
 

@@ -25,6 +25,10 @@ from typing import Any, Final, NamedTuple, TypeVar
 from neo4j.time import DateTime
 
 from rayft.graph.cypher.functions.definition import Function
+from rayft.graph.cypher.functions.demands import (
+    admit,
+    demand_of,
+)
 from rayft.graph.cypher.functions.descriptions import Description
 from rayft.graph.cypher.runtime.procedure import Call, Procedure
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError
@@ -192,10 +196,14 @@ class Namespace:
         least = most - len(arguments.defaults)
 
         def note(implementation: AnyFunction) -> AnyFunction:
+            demand = demand_of(implementation)
+
             def run(context_: Any, *values: Any) -> Any:
                 if values and values[0] is None and not nulls:
                     return None
                 complete = arguments.with_maps(values, context_)
+                if demand is not None:
+                    admit(demand, complete, context_)
                 try:
                     if context:
                         return implementation(context_, *complete)

@@ -17,6 +17,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
 from rayft.graph.values.semantics import group_key
+from rayft.graph.values.sizes import check_size
 
 __all__ = [
     "check_chars",
@@ -36,14 +37,19 @@ def identity(value: Any) -> Any:
 
 def text_of(value: Any) -> str:
     """A value as text, as Java's ``toString`` gives it."""
+    check_size(value, texts=True)
+    return _text(value)
+
+
+def _text(value: Any) -> str:
     if value is None:
         return "null"
     if type(value) is str:
         return value
     if type(value) in (list, tuple):
-        return f"[{', '.join(map(text_of, value))}]"
+        return f"[{', '.join(map(_text, value))}]"
     if type(value) is dict:
-        return f"{{{', '.join(f'{key}={text_of(item)}' for key, item in value.items())}}}"
+        return f"{{{', '.join(f'{key}={_text(item)}' for key, item in value.items())}}}"
     if isinstance(value, (NodeRef, Node)):
         return f"Node[{value.id}]"
     if isinstance(value, (RelationshipRef, Relationship)):
@@ -74,13 +80,15 @@ def map_from(context: Context, value: Any) -> Mapping[str, Any]:
     return {} if value is None else properties_from(context, value)
 
 
-def check_elements(count: int) -> None:
-    """Raise ``LimitError`` if a list of ``count`` elements would be too long."""
+def check_elements(count: int) -> int:
+    """Return ``count``, or raise ``LimitError`` if a list may not have so many elements."""
     if count > LIST_ELEMENTS_MAX:
         raise too_large(f"A list may hold at most {LIST_ELEMENTS_MAX} elements.")
+    return count
 
 
-def check_chars(count: int) -> None:
-    """Raise ``LimitError`` if a string of ``count`` characters would be too long."""
+def check_chars(count: int) -> int:
+    """Return ``count``, or raise ``LimitError`` if a string may not have so many characters."""
     if count > STRING_CHARS_MAX:
         raise too_large(f"A string may hold at most {STRING_CHARS_MAX} characters.")
+    return count
