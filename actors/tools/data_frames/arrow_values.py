@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal
 from functools import cache, partial
-from itertools import accumulate
+from itertools import accumulate, islice, pairwise
 from typing import Any
 
 from neo4j.time import Duration
@@ -35,29 +35,40 @@ def array_cells(array: Any) -> Sequence[Any]:
     return array_values(array) if vector is None else TypedCells(vector)
 
 
-def array_values(array: Any) -> list[Any]:
+def array_values(array: Any, leaf_values: Callable[[Any], list[Any]] | None = None) -> list[Any]:
     """One value for each element of an array or chunked array; ``None`` for a null.
 
+    ``leaf_values`` converts each array within it that is no list, map or struct, in their order.
     Raises ``GraphError`` or ``ValueError`` for a time zone or a year that the graph does not have.
     """
     arrow = needed("pyarrow")
+    values = partial(array_values, leaf_values=leaf_values)
     if isinstance(array, arrow.ChunkedArray):
-        return [value for chunk in array.chunks for value in array_values(chunk)]
+        return [value for chunk in array.chunks for value in values(chunk)]
     types, kind = arrow.types, array.type
     if types.is_dictionary(kind):
-        return array_values(array.dictionary.take(array.indices))
-    if types.is_float16(kind):
-        return array_values(array.cast(arrow.float64()))
+        return values(array.dictionary.take(array.indices))
     if types.is_map(kind):
-        return [None if pairs is None else dict(pairs) for pairs in array.to_pylist()]
+        bounds = array.offsets.to_pylist() if len(array) else [0]
+        keys, items = map(values, array.values[bounds[0] : bounds[-1]].flatten())
+        entries = zip(keys, items, strict=True)
+        maps = [dict(islice(entries, end - start)) for start, end in pairwise(bounds)]
+        return [m if ok else None for m, ok in zip(maps, array.is_valid().to_pylist(), strict=True)]
     if types.is_list(kind) or types.is_large_list(kind) or types.is_fixed_size_list(kind):
-        members, lengths = array_values(array.flatten()), array.value_lengths().to_pylist()
+        members, lengths = values(array.flatten()), array.value_lengths().to_pylist()
         pairs = zip(lengths, accumulate(length or 0 for length in lengths), strict=True)
         return [None if length is None else members[end - length : end] for length, end in pairs]
     if types.is_struct(kind):
-        names, fields = [field.name for field in kind], [*map(array_values, array.flatten())]
+        names, fields = [field.name for field in kind], [*map(values, array.flatten())]
         rows = zip(array.is_valid().to_pylist(), *fields, strict=True)
         return [dict(zip(names, row, strict=True)) if valid else None for valid, *row in rows]
+    return leaf_values(array) if leaf_values else _leaf_values(arrow, array)
+
+
+def _leaf_values(arrow: Any, array: Any) -> list[Any]:
+    types, kind = arrow.types, array.type
+    if types.is_float16(kind):
+        return array_values(array.cast(arrow.float64()))
     if types.is_decimal(kind):
         return _each(decimal_value, array.to_pylist())
     if types.is_temporal(kind):

@@ -178,6 +178,8 @@ def _polars_values(series: Any, start: int, stop: int) -> Sequence[Any]:
     if str(some.dtype) in ("Object", "Int128", "UInt128"):  # Arrow has no such types
         return [cell_value(cell) for cell in some.to_list()]
     needed("pyarrow")
+    if some.dtype.is_nested():  # polars 1 exports a slice of an Array with nulls wrongly
+        some = some.gather(np.arange(len(some)))
     return array_cells(some.to_arrow())
 
 

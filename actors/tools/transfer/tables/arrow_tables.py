@@ -7,23 +7,20 @@ A struct gives a map or columns such as ``address.city``, as an object of JSON d
 from __future__ import annotations
 
 import re
-import struct
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import unquote
-from uuid import UUID
 
 import numpy as np
-from neo4j.time import Duration
 
-from rayft.actors.tools.data_frames.arrow_values import array_cells
 from rayft.actors.tools.data_frames.extras import MissingPackageError, needed
 from rayft.actors.tools.data_frames.typed_cells import TypedCells, arrow_vector
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.tables.csv_blocks import Block
 from rayft.actors.tools.transfer.tables.parquet_files import import_arrow
+from rayft.actors.tools.transfer.tables.parquet_values import INT96, column_cells, leaf_types
 from rayft.actors.tools.transfer.tables.table import Table, block_rows, table_name
 from rayft.graph.errors import GraphError
 
@@ -54,7 +51,7 @@ class ParquetTable(Table):
         self._partitions = _partitions(paths)
         for path in paths:
             with self._opened(path) as file:
-                fields = self._columns(file.schema_arrow.empty_table()).schema
+                fields = self._columns([], file.schema_arrow).schema
                 count += file.metadata.num_rows
                 numbers += [
                     one.name
@@ -75,24 +72,27 @@ class ParquetTable(Table):
             self.notes.append("the row numbers of pandas were left out; name the index to keep it")
 
     @contextmanager
-    def _opened(self, path: Path) -> Iterator[Any]:
+    def _opened(self, path: Path, int96_unit: str = "us") -> Iterator[Any]:
         try:
-            with self._file(path) as file:
+            with self._file(path, int96_unit) as file:
                 yield file
         except (OSError, self._arrow.ArrowException) as error:
             raise FileProblem(f"{path} cannot be read: {error}") from None
 
-    def _file(self, path: Path) -> Any:
+    def _file(self, path: Path, int96_unit: str) -> Any:
         try:
-            return self._parquet.ParquetFile(path)
+            return self._parquet.ParquetFile(path, coerce_int96_timestamp_unit=int96_unit)
         except (OSError, self._arrow.ArrowException):
             if (footer := _with_serials_as_integers(path)) is None:
                 raise
         metadata = self._parquet.read_metadata(self._arrow.BufferReader(footer))
-        return self._parquet.ParquetFile(path, metadata=metadata)
+        return self._parquet.ParquetFile(
+            path, metadata=metadata, coerce_int96_timestamp_unit=int96_unit
+        )
 
-    def _columns(self, table: Any) -> Any:
+    def _columns(self, batches: list[Any], schema: Any = None) -> Any:
         """Give each field of a struct a column, unless structs are stored as maps."""
+        table = self._arrow.Table.from_batches(batches, schema)
         is_struct = self._arrow.types.is_struct
         while not self.allows_nested and any(map(is_struct, table.schema.types)):
             table = table.flatten()
@@ -103,23 +103,36 @@ class ParquetTable(Table):
         for path in self.paths:
             with self._opened(path) as file:
                 done, ranges = 0, _range_index(file)
-                first = next(file.iter_batches(batch_size=1), None)
-                size = block_rows([] if first is None else [*map(_typed_cells, first.columns)])
-                for batch in file.iter_batches(batch_size=size):
-                    table = self._columns(self._arrow.Table.from_batches([batch]))
+                types = leaf_types(file)
+                for table, in_nanos in self._tables(path, file):
                     stop = done + table.num_rows
                     columns: dict[str, Sequence[Any]] = {
                         n: [one] * len(table) for n, one in self._partitions[path].items()
                     }
                     columns |= {name: list(index[done:stop]) for name, index in ranges.items()}
+                    leaves = iter(types)
                     for name in table.column_names:
+                        (array,), (finer,) = table[name].chunks, in_nanos[name].chunks
                         try:
-                            columns[name] = _cells(file, name, table[name])
+                            found = column_cells(array, finer, leaves)
+                            columns[name] = _with_periods(file, name, array, found)
                         except _UNREADABLE as error:
                             raise FileProblem(f"{path}: column {name!r}: {error}") from None
                     cells = [columns.get(name) or [None] * len(table) for name in self._names]
                     yield Block(np.arange(done + 1, stop + 1), cells, file=str(path))
                     done = stop
+
+    def _tables(self, path: Path, file: Any) -> Iterator[tuple[Any, Any]]:
+        """Yield each block of a file with INT96 as microseconds, and as nanoseconds."""
+        first = next(file.iter_batches(batch_size=1), None)
+        size = block_rows([] if first is None else [*map(_typed_cells, first.columns)])
+        tables = (self._columns([batch]) for batch in file.iter_batches(batch_size=size))
+        if INT96 not in leaf_types(file):
+            yield from ((table, table) for table in tables)
+            return
+        with self._opened(path, "ns") as again:
+            finer = (self._columns([batch]) for batch in again.iter_batches(batch_size=size))
+            yield from zip(tables, finer, strict=True)
 
 
 def _with_serials_as_integers(path: Path) -> bytes | None:
@@ -192,17 +205,8 @@ def _typed_cells(column: Any) -> Sequence[Any]:
     return () if vector is None else TypedCells(vector)
 
 
-def _cells(file: Any, name: str, column: Any) -> Sequence[Any]:
-    """The values of a column, also of those types for which Arrow only has the stored bytes."""
-    cells = array_cells(column)
-    if str(column.type) in ("fixed_size_binary[12]", "fixed_size_binary[16]"):
-        kinds = {one.path: str(one.logical_type) for one in file.schema}
-        if kinds.get(name) == "UUID":  # which newer versions of Arrow convert themselves
-            return [cell and UUID(bytes=cell) for cell in cells]
-        if kinds.get(name) == "Interval":
-            units = ("months", "days", "milliseconds")
-            parts = (cell and zip(units, struct.unpack("<3I", cell), strict=True) for cell in cells)
-            return [pairs and Duration(**dict(pairs)) for pairs in parts]
+def _with_periods(file: Any, name: str, column: Any, cells: Sequence[Any]) -> Sequence[Any]:
+    """The cells of a column, as text if they are the numbers of pandas' periods."""
     if "period" in str(column.type) or str(column.type) == "int64":
         for one in (file.schema_arrow.pandas_metadata or {}).get("columns", ()):
             if one["name"] == name and (found := _PANDAS_PERIOD.fullmatch(one["numpy_type"])):

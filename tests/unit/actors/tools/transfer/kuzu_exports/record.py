@@ -29,6 +29,16 @@ MATCH (a:Person {id: 1}), (b:Person {id: 2}), (p:Post)
 CREATE (a)-[:KNOWS {since: 2020}]->(b), (a)-[:KNOWS {since: 2020}]->(b),
   (b)-[:LIKES {stars: 3}]->(p)
 """
+WITHIN = """
+CREATE NODE TABLE T(id INT64 PRIMARY KEY, uids UUID[], waits INTERVAL[], pair UUID[2],
+  grid INTERVAL[][], both STRUCT(uid UUID, wait INTERVAL), named MAP(STRING, INTERVAL),
+  owners MAP(STRING, UUID), times MAP(STRING, TIMESTAMP));
+UNWIND [UUID('a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11')] AS u
+UNWIND [interval('2 months 3 days 4 hours')] AS w
+CREATE (:T {id: 1, uids: [u], waits: [w, w], pair: [u, u], grid: [[w]], both: {uid: u, wait: w},
+  named: map(['a'], [w]), owners: map(['a'], [u]), times: map(['a'], [timestamp('9999-12-31')])});
+CREATE (:T {id: 2, uids: []})
+"""
 
 if __name__ == "__main__":
     name = sys.argv[1]
@@ -40,3 +50,8 @@ if __name__ == "__main__":
     connection.execute(f"EXPORT DATABASE '{name}'")
     if name == "kuzu":
         connection.execute("EXPORT DATABASE 'kuzu_csv' (format='csv')")
+    else:
+        connection = engine.Connection(engine.Database(":memory:", buffer_pool_size=2**27))
+        for statement in WITHIN.split(";"):
+            connection.execute(statement)
+        connection.execute("EXPORT DATABASE 'ladybug_within'")

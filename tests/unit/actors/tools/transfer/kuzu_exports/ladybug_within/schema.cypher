@@ -1,0 +1,1 @@
+CREATE NODE TABLE `T` (`id` INT64,`uids` UUID[],`waits` INTERVAL[],`pair` UUID[2],`grid` INTERVAL[][],`both` STRUCT(uid UUID, wait INTERVAL),`named` MAP(STRING, INTERVAL),`owners` MAP(STRING, UUID),`times` MAP(STRING, TIMESTAMP), PRIMARY KEY(`id`)) WITH (storage = 'ladybug_within', format = 'icebug-disk');
