@@ -24,6 +24,7 @@ from rayft.actors.base.config import ConfigurationError, read_text
 from rayft.actors.base.errors import RayftError
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS
 from rayft.actors.launch.flags import flags
+from rayft.actors.platform.driver_zones import zero_offset_kept
 from rayft.actors.tools.backup.remote_directory import listed
 from rayft.actors.tools.client.cluster_address import (
     ADDRESS_VARIABLES,
@@ -231,7 +232,7 @@ def connected(address: str, *, ask_name: bool = False) -> Iterator[neo4j.Driver]
     meta, name = click.get_current_context().meta, f"{__name__}.username"
     if ask_name and not meta.get(name) and _wants_login(address):
         meta[name] = click.prompt("User name", err=True)
-    with new_driver(address) as driver:
+    with zero_offset_kept(), new_driver(address) as driver:
         try:
             driver.verify_connectivity()
         except AuthError as error:

@@ -10,6 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import click
+import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import (
@@ -24,6 +25,7 @@ from rayft.actors.cli.command_client import (
 from rayft.actors.cli.subcommand import run_subcommand
 from rayft.actors.cli.transfer.rows_bar import rows_bar
 from rayft.actors.tools.client.public_names import RayftError, Record, connect
+from rayft.actors.tools.client.transaction import Transaction
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.export_files import (
     ENDINGS,
@@ -95,8 +97,8 @@ def _export(
                 if query:
                     said = f"{_write_result(address, database, query, form, new, raw):,} rows"
                 else:
-                    with one_state(driver, database) as transaction:
-                        said = _write_graph(GraphReader(transaction), form, new, raw)
+                    with _graph_reader(driver, address, database) as reader:
+                        said = _write_graph(reader, form, new, raw)
         except (FileProblem, RayftError) as error:
             raise Failed(f"{str(error).rstrip('.')}. Nothing was exported.") from None
         except Neo4jError as error:
@@ -107,14 +109,30 @@ def _export(
         click.echo(f"{target}: {said}")
 
 
-def _write_result(
-    address: str, database: str | None, query: str, form: str, path: Path, raw: bool
-) -> int:
-    """Write a query's rows. The handle gets them by columns, which the driver cannot."""
+@contextmanager
+def _reading(address: str, database: str | None) -> Iterator[Transaction]:
     with (
         connect(address, auth=credentials(), database=database) as db,
         db.transaction(read=True) as transaction,
     ):
+        yield transaction
+
+
+@contextmanager
+def _graph_reader(
+    driver: neo4j.Driver, address: str, database: str | None
+) -> Iterator[GraphReader]:
+    """Read a Rayft as ``Database.export`` does. The driver lacks vectors before its version 6."""
+    is_rayft = "Rayft" in driver.get_server_info().agent
+    with _reading(address, database) if is_rayft else one_state(driver, database) as transaction:
+        yield GraphReader(transaction)
+
+
+def _write_result(
+    address: str, database: str | None, query: str, form: str, path: Path, raw: bool
+) -> int:
+    """Write a query's rows. The handle gets them by columns, which the driver cannot."""
+    with _reading(address, database) as transaction:
         result = transaction.query(query)
         return write_rows(path, form, result.keys(), map(Record.values, result), raw=raw)
 

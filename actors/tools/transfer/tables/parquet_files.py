@@ -22,7 +22,6 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.tables.csv_writer import new_path
 from rayft.actors.tools.transfer.typed_lists import json_notes, list_text, member_texts
 from rayft.actors.tools.transfer.typed_text import JSON, text_of, type_of
-from rayft.graph.values.number_vectors import is_driver_vector
 
 __all__ = ["ROWS", "ParquetWriter", "import_arrow"]
 
@@ -171,7 +170,7 @@ def _cell(value: Any, kind: str) -> Any:
         return value
     if kind == JSON:
         return list_text(value, raw=True)[0]
-    if is_driver_vector(value):
+    if kind.startswith("vector"):
         return list(map(int if kind == _LONG_VECTOR else float, value.to_native()))
     texts = member_texts(value)
     if texts is None:

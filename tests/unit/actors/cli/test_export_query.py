@@ -1,4 +1,4 @@
-"""``export --query`` writes what the same rows give through Neo4j's driver."""
+"""``export`` writes what the same rows give through Neo4j's driver, and through the handle."""
 
 from __future__ import annotations
 
@@ -46,3 +46,35 @@ def test_only_force_replaces_a_folder_of_the_user(tmp_path, monkeypatch, capsys)
         assert own.read_text() == "mine"
         assert export(["graph", "--force", *address]) == 0  # as in every release
     assert not own.exists()
+
+
+VALUES = [
+    "datetime('2024-07-01T12:00Z')",
+    "[datetime('2024-07-01T12:00[UTC]'), datetime('2024-07-01T12:00Z')]",
+    "datetime('2024-07-01T12:00+01:02:03')",
+    "date('9999-12-31')",
+    "vector([1.5, 2], 2, FLOAT32)",
+    "vector([1, 2], 2, INTEGER8)",
+    "vector([9007199254740993], 1, INTEGER)",
+]
+
+
+@pytest.mark.parametrize("form", ["csv", "jsonl", "parquet", "cypher", "graphml"])
+def test_the_command_and_the_handle_write_the_same_graph(tmp_path, form) -> None:
+    one, other = tmp_path / f"command.{form}", tmp_path / f"handle.{form}"
+    properties = "{" + ", ".join(f"p{n}: {text}" for n, text in enumerate(VALUES)) + "}"
+
+    def contents(path):
+        return [file.read_bytes() for file in (sorted(path.iterdir()) if path.is_dir() else [path])]
+
+    with rayft.open() as db:
+        db.query(f"CREATE (:A {properties})")
+        db.export(other)
+        assert export([str(one), "-a", db.serve()]) == 0
+        assert contents(one) == contents(other)
+        db.query("MATCH (n) DELETE n")
+        db.import_files(one)
+        stored, expected = db.query(f"MATCH (n:A) RETURN properties(n), {properties}").single()
+        assert {name: repr(stored[name]) for name in expected} == {
+            name: repr(value) for name, value in expected.items()
+        }

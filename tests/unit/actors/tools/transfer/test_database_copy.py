@@ -380,3 +380,12 @@ def test_a_source_can_only_have_indexes_and_constraints_created() -> None:
     schema = missing_schema(read_schema(answers(rows)), Schema())
     assert schema.indexes == ["CREATE INDEX `a` FOR (n:`A`) ON (n.`a`)"]
     assert len(schema.problems) == 4
+
+
+def test_the_offset_z_and_the_zone_utc_stay_apart(
+    source: Database, target: Database, run: Run
+) -> None:
+    texts = ["2024-07-01T12:00:01Z", "2024-07-01T12:00:01Z[UTC]"]
+    source("CREATE (:A {at: [text IN $texts | datetime(text)]})", texts=texts)
+    run(source.address)
+    assert target("MATCH (a:A) RETURN [at IN a.at | toString(at)]") == [[texts]]
