@@ -43,13 +43,15 @@ def _class(name: str, kind: type) -> Iterator[str]:
     yield from _docstring(kind)
     if _is_error(kind):
         yield f"Subclass of {', '.join(f'`{base.__name__}`' for base in kind.__bases__)}."
-    elif dataclasses.is_dataclass(kind):
+    elif dataclasses.is_dataclass(kind) and "Attributes:" not in (kind.__doc__ or ""):
         fields = (f"`{field.name}: {field.type}`" for field in dataclasses.fields(kind))
         yield f"Attributes: {', '.join(fields)}."
+    # What a class inherits from another one of this page is described there.
+    described = {up for base in kind.__mro__[1:] if base.__name__ in FIRST for up in base.__mro__}
     members = {
         member: value
         for base in reversed(kind.__mro__)
-        if base.__module__.startswith("rayft") and (base is kind or base.__name__ not in FIRST)
+        if base.__module__.startswith("rayft") and base not in described
         for member, value in vars(base).items()
         if not member.startswith("_") and (inspect.isfunction(value) or type(value) is property)
     }

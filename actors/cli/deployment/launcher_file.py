@@ -121,11 +121,18 @@ def cluster_yaml(
 
 @click.command(name="rayft config", context_settings={"max_content_width": 100})
 @click.argument("coordination", default="coordination.json")
-@click.option("--raft", default="raft.json", show_default=True, help="The other file.")
-@click.option("--output", default="cluster.yaml", show_default=True, help="- prints it.")
+@click.option(
+    "--raft", default="raft.json", show_default=True, help="File with the settings of Raft."
+)
+@click.option(
+    "--output",
+    default="cluster.yaml",
+    show_default=True,
+    help="File to write; - for standard output.",
+)
 @click.option("--force", is_flag=True, help="Replace the file if it exists.")
 @click.option("--name", default="rayft", show_default=True, help="Name of the cluster, for Ray.")
-@click.option("--ssh-user", default="ubuntu", show_default=True)
+@click.option("--ssh-user", default="ubuntu", show_default=True, help="User name for ssh.")
 @click.option(
     "--ssh-private-key", default="", help="Private key for ssh. By default, ssh chooses one."
 )

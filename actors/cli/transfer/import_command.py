@@ -106,7 +106,7 @@ class _Command(click.Command):
 )
 @_repeated_option("--kind", "TABLE=KIND", "What a table's rows are: nodes, relationships or skip.")
 @_repeated_option("--table", "NAME", "A sheet or table to take from a file that has several.")
-@_repeated_option("--null", "TEXT", "A cell that is a missing value. By default, it is found out.")
+@_repeated_option("--null", "TEXT", "Text that means a missing value. Detected by default.")
 @click.option("--create-nodes", is_flag=True, help="Create nodes that are referred to but missing.")
 @click.option(
     "--append", is_flag=True, help="Add rows without a key even if the graph may have them."
@@ -134,24 +134,30 @@ class _Command(click.Command):
     help="Read a column as if its header were another, such as 'born=born:date' or "
     "'person=:START_ID(Person)'.",
 )
-@_text_option("--delimiter", "", "CHARACTER", "Between cells. By default, it is found out.")
-@_text_option("--array-delimiter", ";", "CHARACTER", "Between members of a list.  [default: ;]")
-@_text_option("--encoding", "", "NAME", "Of the text. By default UTF-8, or what the file says.")
+@_text_option("--delimiter", "", "CHARACTER", "Separator of cells. Detected by default.")
+@_text_option("--array-delimiter", ";", "CHARACTER", "Separator within lists.  [default: ;]")
+@_text_option(
+    "--encoding", "", "NAME", "Encoding of text files. By default UTF-8, or what the file says."
+)
 @click.option(
     "--dialect",
     type=click.Choice(list(DIALECTS)),
     help="Whether cells have quotes (csv), backslashes as escapes (text), both (mysql) or neither "
-    "(plain). By default, it is found out. Neo4j 3 wrote legacy.",
+    "(plain). Detected by default. Use legacy for files of Neo4j 3.",
 )
 @click.option("--ignore-extra-columns", is_flag=True, help="Drop cells beyond the header's last.")
 @click.option(
     "--id-type",
     type=click.Choice(ID_TYPES, case_sensitive=False),
-    help="Of the columns :ID in files for neo4j-admin.  [default: string]",
+    help="Type of the :ID columns in files for neo4j-admin.  [default: string]",
 )
 @click.option("--trim-strings", is_flag=True, help="Drop blanks around cells in such files, too.")
-@click.option("--decimal", type=click.Choice([",", "."]), help="What parts fractions in numbers.")
-@click.option("--dates", type=click.Choice(["dmy", "mdy"]), help="What 01/02/2024 means.")
+@click.option("--decimal", type=click.Choice([",", "."]), help="Decimal separator: 1,5 or 1.5.")
+@click.option(
+    "--dates",
+    type=click.Choice(["dmy", "mdy"]),
+    help="Order of day and month in dates such as 01/02/2024.",
+)
 @click.option(
     "--bad-tolerance",
     type=click.IntRange(min=0),
@@ -160,8 +166,12 @@ class _Command(click.Command):
     help="How many rows may be left out before the import stops.",
 )
 @click.option("--check-only", is_flag=True, help="Read all files, and import nothing.")
-@click.option("--undo", is_flag=True, help="Delete what imports that were cut off created.")
-@click.option("--forget", is_flag=True, help="Keep what such imports did, but do not go on.")
+@click.option("--undo", is_flag=True, help="Delete what interrupted imports have created.")
+@click.option(
+    "--forget",
+    is_flag=True,
+    help="Keep the data of interrupted imports, and discard their progress.",
+)
 @source_options
 @database_option
 def _import(files: tuple[Any, ...], address: str, database: str | None, **flags: Any) -> None:
