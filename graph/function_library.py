@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Any
 
 from rayft.graph.cypher.functions.aggregates_lists import ListsState
 from rayft.graph.cypher.functions.aggregates_state import Aggregate, AggregateState
@@ -21,6 +22,22 @@ from rayft.graph.values.vector import IntArray, Vector
 
 __all__ = ["LIBRARIES"]
 
+_CHECKED_ROWS = 16
+
+
+class _Rows(list[Any]):
+    """A list whose loops look at the deadline now and then, because a row may be large."""
+
+    def __init__(self, rows: Iterable[Any], budget: Budget | None) -> None:
+        super().__init__(rows)
+        self._budget = budget
+
+    def __iter__(self) -> Iterator[Any]:
+        for start in range(0, len(self), _CHECKED_ROWS):
+            if start and self._budget is not None:
+                self._budget.check()
+            yield from self[start : start + _CHECKED_ROWS]
+
 
 class CollectedAggregate(Aggregate):
     """An aggregate of APOC, which gets the arguments of all rows at once."""
@@ -36,11 +53,12 @@ class CollectedAggregate(Aggregate):
     ) -> None:
         assert isinstance(state, ListsState)
         rows = zip(*[boxed(vector) for vector in arguments], strict=True)
-        state.extend(groups, objects([self.function.complete(row) for row in rows]))
+        state.extend(groups, objects([*map(self.function.complete, _Rows(rows, state.budget))]))
 
     def finish(self, state: AggregateState, group_count: int) -> Vector:
         assert isinstance(state, ListsState)
-        return tighten([self.function.value(rows) for rows in boxed(state.lists(group_count))])
+        groups = _Rows(boxed(state.lists(group_count)), state.budget)
+        return tighten([self.function.value(_Rows(rows, state.budget)) for rows in groups])
 
 
 def _aggregate(name: str, distinct: bool) -> Aggregate:

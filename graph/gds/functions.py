@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import reprlib
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -61,7 +62,7 @@ def _id(node: Any) -> int:
     if type(node) is NodeRef:
         return node.id
     if type(node) is not int:
-        raise refusal(f"Expected a node or its id, not {node!r:.80}.")
+        raise refusal(f"Expected a node or its id, not {reprlib.repr(node):.80}.")
     return node
 
 

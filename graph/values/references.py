@@ -58,6 +58,12 @@ class Work:
         self.check = check
         self.due = ELEMENTS_MAX if check is None else _CHECK_ELEMENTS
 
+    def next_value(self) -> None:
+        """Count another value from 0. The next call of ``check`` stays as near as it is."""
+        if self.check is not None:
+            self.due -= self.elements
+        self.elements = 0
+
     def enter(self, count: int) -> None:
         """Go into a list or map of ``count`` elements; the caller takes ``level`` back after it.
 

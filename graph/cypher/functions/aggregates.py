@@ -40,7 +40,7 @@ from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.storage.base.distinct import distinct
-from rayft.graph.values.references import boxed, tighten
+from rayft.graph.values.references import Work, boxed, tighten
 from rayft.graph.values.semantics import group_key, order_key
 from rayft.graph.values.temporal.vector import TemporalVector, pack
 from rayft.graph.values.temporal.vector_fields import cell_operands, is_ordinary, order_keys
@@ -237,10 +237,13 @@ class ExtremeAggregate(Aggregate):
             state.values.extend([None] * missing)
             state.keys.extend([None] * missing)
         keys, greatest = state.keys, self.greatest
+        work = Work(None if state.budget is None else state.budget.check)
         for group, value in zip(groups.tolist(), values, strict=True):
             if value is state.values[group]:
                 continue  # rows often share a list, whose key takes long
-            key, best = order_key(value), keys[group]
+            key, best = order_key(value, work), keys[group]
+            if work.elements:
+                work.next_value()
             if best is None or (key > best if greatest else key < best):
                 keys[group] = key
                 state.values[group] = value

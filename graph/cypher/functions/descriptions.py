@@ -17,7 +17,7 @@ from typing import Final
 __all__ = ["Description", "read_descriptions"]
 
 # What stands between two arguments: a comma, or the words of all(x IN list WHERE predicate).
-_BETWEEN: Final = re.compile(r", | IN | WHERE |(?<=VARIABLE) = | \| (?=\w+ ::)")
+_BETWEEN: Final = re.compile(r", (?!\d)| IN | WHERE |(?<=VARIABLE) = | \| (?=\w+ ::)")
 
 
 @dataclass(frozen=True, slots=True)

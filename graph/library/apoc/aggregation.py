@@ -60,13 +60,18 @@ def cut(rows: Rows) -> list[Any]:
 
 
 def _extreme(rows: Rows, greatest: bool) -> dict[str, Any]:
-    found = [row for row in rows if row[0] is not None and row[1] is not None]
-    if not found:
-        return {"items": [], "value": None}
-    check_size([row[1] for row in found if type(row[1]) in (list, dict)])
-    value = (max if greatest else min)((row[1] for row in found), key=order_key)
-    items = [item for item, each, _ in found if order_key(each) == order_key(value)]
-    limit = found[0][2]
+    items: list[Any] = []
+    best: Any = None
+    value, limit = None, -1
+    for item, each, most in rows:
+        if item is None or each is None:
+            continue
+        check_size(each)
+        key, limit = order_key(each), limit if items else most
+        if best is None or (key > best if greatest else key < best):
+            best, value, items = key, each, [item]
+        elif key == best:
+            items.append(item)
     return {"items": items if limit < 0 else items[: max(limit, 1)], "value": value}
 
 

@@ -302,17 +302,15 @@ def update_tree(tree: Map, key: str, data: List) -> Map:
 )
 @demands(lambda map, delimiter: check_size(map) * (ELEMENT_BYTES + len(delimiter or ".")))
 def flatten(map: Map, delimiter: str | None) -> Map:
-    found: dict[str, Any] = {}
+    return dict(_leaves(map, "", delimiter or "."))
 
-    def visit(held: Map, prefix: str) -> None:
-        for key, value in held.items():
-            if isinstance(value, dict):
-                visit(value, f"{prefix}{key}{delimiter or '.'}")
-            else:
-                found[prefix + key] = value
 
-    visit(map, "")
-    return found
+def _leaves(held: Map, prefix: str, delimiter: str) -> Iterable[tuple[str, Any]]:
+    for key, value in held.items():
+        if isinstance(value, dict):
+            yield from _leaves(value, prefix + key + delimiter, delimiter)
+        else:
+            yield prefix + key, value
 
 
 @MAPS.function(

@@ -216,6 +216,8 @@ class DatePattern:
     __slots__ = ("_expression", "_instant", "_letters", "_parts", "legacy", "strict")
 
     def __init__(self, pattern: str, legacy: bool, strict: bool) -> None:
+        if len(pattern) > _TEXTS_MAX:  # compiling it cannot be interrupted
+            raise ValueError(f"a pattern may have at most {_TEXTS_MAX} characters.")
         named = _NAMED.get(pattern.lower()) if not (legacy or strict) else None
         self.legacy, self.strict = legacy, strict
         self._instant = named is not None and pattern.lower() == "iso_instant"

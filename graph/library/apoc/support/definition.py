@@ -312,7 +312,7 @@ def _explained(name: str, arguments: list[Any], error: Exception) -> Exception:
     """Translate a procedure's exception for the client. Internal errors stay as they are."""
     if isinstance(error, (ValueError, ArithmeticError)):
         return failure(f"Failed to invoke `{name}`: {error}")
-    parts = list(_parts(arguments))
+    parts = list(_parts(arguments, set()))
     if any(part is None for part in parts):
         return failure(f"Failed to invoke `{name}`: an argument is null that must not be.")
     if any(isinstance(part, dict) and part for part in parts):
@@ -320,11 +320,10 @@ def _explained(name: str, arguments: list[Any], error: Exception) -> Exception:
     return error
 
 
-def _parts(value: Any) -> Iterator[Any]:
-    """A value and all that its lists and maps hold."""
+def _parts(value: Any, seen: set[int]) -> Iterator[Any]:
+    """A value and all that its lists and maps hold. A shared part is entered once."""
     yield value
-    if isinstance(value, dict):
-        value = list(value.values())
-    if type(value) in (list, tuple):
-        for part in value:
-            yield from _parts(part)
+    if type(value) in (list, tuple, dict) and id(value) not in seen:
+        seen.add(id(value))
+        for part in value.values() if type(value) is dict else value:
+            yield from _parts(part, seen)
