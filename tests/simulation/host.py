@@ -52,8 +52,7 @@ class _Directory(DataDirectory):
     """A data directory on a simulated disk, where nobody else can be: it needs no lock."""
 
     def __init__(self, disk: SimulatedDisk, identity: Identity) -> None:
-        super().__init__(_Path(disk), -1, identity)  # type: ignore[arg-type]
-        self.disk = disk  # type: ignore[assignment]
+        super().__init__(disk, -1, identity)  # type: ignore[arg-type]
 
 
 class Host:

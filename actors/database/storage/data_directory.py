@@ -91,11 +91,15 @@ class DataDirectory:
     """A locked data directory; use ``DataDirectory.open``."""
 
     def __init__(self, disk: FileDisk, lock: int, identity: Identity) -> None:
-        self.path = disk.root.path  # for messages; files are reached through ``disk``
         self.disk = disk
         self._lock = lock
         self._writing = threading.Lock()  # the state machine and the server loop both write
         self.identity = identity
+
+    @property
+    def path(self) -> Path:
+        """Where the directory was when it was opened. Its data is reached through ``disk``."""
+        return self.disk.root.path
 
     @staticmethod
     def inspect(path: Path, server_id: int) -> Identity | None:
