@@ -42,12 +42,16 @@ from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.references import Work, boxed, tighten
 from rayft.graph.values.semantics import group_key, order_key
+from rayft.graph.values.sizes import check_size
 from rayft.graph.values.temporal.vector import TemporalVector, pack
 from rayft.graph.values.temporal.vector_fields import cell_operands, is_ordinary, order_keys
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "make_aggregate"]
+
+# What the key by which a list or map is ordered takes for each element.
+_KEY_BYTES = 64
 
 DESCRIPTIONS = """
 avg(input :: INTEGER | FLOAT | DURATION) :: FLOAT | DURATION
@@ -241,6 +245,8 @@ class ExtremeAggregate(Aggregate):
         for group, value in zip(groups.tolist(), values, strict=True):
             if value is state.values[group]:
                 continue  # rows often share a list, whose key takes long
+            if state.budget is not None and type(value) in (list, dict):
+                state.budget.expect(_KEY_BYTES * check_size(value))
             key, best = order_key(value, work), keys[group]
             if work.elements:
                 work.next_value()
