@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NotLeader
 from rayft.actors.database.auth.users import Users
-from rayft.actors.database.databases.directory import Directory
+from rayft.actors.database.databases.directory import SYSTEM, Directory
 from rayft.actors.database.databases.positions import split_position
 from rayft.actors.database.execution.binding import Binder
 from rayft.actors.database.execution.context import (
@@ -154,7 +154,8 @@ class Executor:
         self.names_version += changed
         for transaction in self.transactions.all() if changed else ():
             request, database = transaction.request, transaction.database.record
-            if (error := self.guard.revocation(request, database, before)) is not None:
+            error = self.guard.revocation(request, database, before)
+            if error is not None and not _waits_for_log(transaction):
                 self.transactions.abort(transaction, error)
 
     # ----------------------------------------------------------------- databases
@@ -177,12 +178,17 @@ class Executor:
         if not database.record.online and type(request) in (Begin, FindDatabase):
             raise database.unavailable()
         database.used_at = context.received
-        before, context.database, context.bound_in = context.database, database, version
-        if (transaction := context.transaction) is not None and before is not database:
-            transaction.database, transaction.bound = database, None
-            transaction.rights.clear()
-            if context.prepared is not None:
-                self.prepare(context)
+        context.database, context.bound_in = database, version
+        if (transaction := context.transaction) is None:
+            return
+        transaction.database = database
+        if (bound := context.bound) is None:
+            return
+        if bound.record is database.record:
+            self.guard.check_rights(request, bound.record, bound.rights)
+        else:
+            transaction.bound, transaction.rights = None, set()
+            self.prepare(context)
 
     def rebind(self, context: RequestContext) -> Reply | None:
         """Bind a request again if names have changed. Returns its refusal if that fails."""
@@ -350,7 +356,7 @@ class Executor:
         own = self.context_of(transaction)
         if not transaction.may_write:
             clock = None if transaction.autocommit else self.runtime.now
-            transaction.work = own.begin(view.root, clock=clock)
+            transaction.work = own.new_transaction(view.root, clock=clock)
             return view
         newest, begin = database.leader_view, transaction.request
         if newest is not None and newest.term == view.term and newest.index >= view.index:
@@ -363,7 +369,11 @@ class Executor:
     def _by_row(self, context: RequestContext) -> Result:
         transaction, prepared = context.transaction, context.prepared
         assert transaction is not None and transaction.view is not None and prepared is not None
-        work = self.context_of(transaction).limited(chunk_rows=1).begin(transaction.view.root)
+        work = (
+            self.context_of(transaction)
+            .limited(chunk_rows=1)
+            .new_transaction(transaction.view.root)
+        )
         return work.run(prepared, context.parameters, _part(context.request))
 
     def context_of(self, transaction: OpenTransaction) -> StatementContext:
@@ -505,6 +515,17 @@ class Executor:
             transaction.on(Event.ANSWER)
         else:
             reply.unwritten = transaction.on(Event.ANSWER_UNWRITTEN) is not None
+
+
+def _waits_for_log(transaction: OpenTransaction) -> bool:
+    """Whether a follower or a reader has yet to bind a transaction in the state that it gets.
+
+    Its client may have begun it after the entries that are applied now.
+    """
+    begin, database = transaction.request, transaction.database
+    if type(begin) is not Begin or transaction.view or transaction.position or database.leader_view:
+        return False
+    return begin.read_only or database.record is SYSTEM
 
 
 def _check_write(transaction: OpenTransaction, prepared: Prepared) -> None:

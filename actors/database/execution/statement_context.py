@@ -1,8 +1,8 @@
 """Whose a statement is, and what it may use. Every way of running a statement takes this value.
 
 ``Binder.context`` makes it for a user and a database, and ``Executor.context_of`` adds the
-deadline, the cancellation and the memory of one transaction. A way enters the engine by ``begin``,
-so it cannot leave a field out. ``DESIGN.md`` lists the ways.
+deadline, the cancellation and the memory of one transaction. A way enters the engine by
+``new_transaction``, so it cannot leave a field out. ``actors/DESIGN.md`` lists the ways.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ class StatementContext(Struct, frozen=True, eq=False):
         """This context with other values for some fields of ``limits``."""
         return replace(self, limits=replace(self.limits, **limits))
 
-    def begin(
+    def new_transaction(
         self,
         root: Root,
         ids: IdAllocator | None = None,

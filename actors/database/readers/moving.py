@@ -95,7 +95,7 @@ def _adopt_read(
         return
     transaction.view, transaction.statements = View(kept.root, moved.index), 1
     own = executor.context_of(transaction)
-    transaction.work = own.begin(kept.root, began=moved.began_ns, clock=own.runtime.now)
+    transaction.work = own.new_transaction(kept.root, began=moved.began_ns, clock=own.runtime.now)
     transaction.began_at -= moved.seconds
     executor.run(context)
 

@@ -83,7 +83,7 @@ class BatchedRun:
                 self._machine.writer.submit([batch], admitted=True)
                 return
             if step is not None:  # what follows the last batch is computed as its rows are pulled
-                reader = self._own.begin(self._root)
+                reader = self._own.new_transaction(self._root)
                 statement.done(reader.run(step.prepared, statement.parameters), self._batch_name)
             result = statement.result()
             result.notifications = statement.notifications(self._root)

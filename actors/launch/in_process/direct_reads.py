@@ -20,6 +20,7 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.base.logs import OwnLog, use_own_log
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.execution.database import Database, View
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.requests import Request
 from rayft.actors.database.server.assembly import Assembly
@@ -64,31 +65,36 @@ class DirectReads:
             view = database.leader_view  # it is replaced before a write is acknowledged
             if view is None or not database.is_available or bookmark > self._replica.applied_index:
                 return None
-            engine = self._executor.binder.engine(database.record)
-            if (prepared := engine.small_read(text, view.root)) is None:
+            context = self._executor.binder.context(_CLUSTER, database.record)
+            if (prepared := context.engine.small_read(text, view.root)) is None:
                 return None
             values = parameters()
             if len(values) > limits.SHORT_REQUEST_BYTES_MAX:
                 return None
             before = use_own_log(self._own_log)  # whoever finds a damaged block reports it
             try:
-                return self._run(database, view, prepared, values, ms)
+                return self._run(context, database, view, prepared, values, ms)
             finally:
                 use_own_log(before)
         except (GraphError, BoltError, RayftError):
             return None
 
     def _run(
-        self, database: Database, view: View, prepared: Prepared, values: bytes, ms: int
+        self,
+        context: StatementContext,
+        database: Database,
+        view: View,
+        prepared: Prepared,
+        values: bytes,
+        ms: int,
     ) -> DirectResult | None:
         executor = self._executor
         settings, clock = executor.settings, executor.runtime.clock
-        context = executor.binder.context(_CLUSTER, database.record)
         bound = executor.binder.bind(context, prepared)
         if (totals := executor.query_log.totals_of(bound)) is None:
             return None
         began = database.used_at = clock()
-        work = context.limited(deadline_s=began + settings.seconds(ms)).begin(view.root)
+        work = context.limited(deadline_s=began + settings.seconds(ms)).new_transaction(view.root)
         result = work.run_small(prepared, decode_parameters(values, DIALECT))
         if result is None or result.notifications or result.held is None:
             return None

@@ -273,7 +273,9 @@ class Recording:
 
     def _begin(self, root: Root, began: Moment | None) -> Transaction:
         ids: Any = self._inputs
-        return self._context.begin(root, ids, explicit=True, began=began, clock=self._inputs.now)
+        return self._context.new_transaction(
+            root, ids, explicit=True, began=began, clock=self._inputs.now
+        )
 
     # ----------------------------------------------------------------- recording
 

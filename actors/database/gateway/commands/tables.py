@@ -6,7 +6,7 @@ import asyncio
 import random
 import threading
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from functools import cache
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -58,21 +58,33 @@ async def run_engine(context: Context, run: Callable[..., Result]) -> Table:
     """
     cancelled, loop = threading.Event(), asyncio.get_running_loop()
 
-    @cache
-    def authorize(_: Right, name: str) -> None:
-        checked = asyncio.run_coroutine_threadsafe(check_execute(context, [name]), loop)
+    def wait(question: Coroutine[Any, Any, Any]) -> Any:
+        asked = asyncio.run_coroutine_threadsafe(question, loop)
         try:
-            checked.result(ENGINE_SECONDS_MAX)
+            return asked.result(ENGINE_SECONDS_MAX)
         except TimeoutError:
-            checked.cancel()
+            asked.cancel()
             text = "The command met its timeout while privileges were checked. Try again."
             raise LimitError(text, code=codes.TRANSACTION_TIMED_OUT) from None
 
+    @cache
+    def authorize(_: Right, name: str) -> None:
+        wait(check_execute(context, [name]))
+
     def rows() -> Table:
-        from rayft.graph.engine import QueryLimits
+        from rayft.graph.cypher.runtime.budget import Caller, QueryLimits
+
+        @cache
+        def caller(_: object) -> Caller:
+            request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
+            for user in wait(context.caller.read(request)):
+                return Caller(user["name"], roles=tuple(user["roles"]))
+            return Caller()
 
         deadline = time.monotonic() + ENGINE_SECONDS_MAX
-        limits = QueryLimits(time.monotonic, deadline, cancelled.is_set, authorize=authorize)
+        limits = QueryLimits(
+            time.monotonic, deadline, cancelled.is_set, authorize=authorize, caller=caller
+        )
         result = run(now=time.time_ns(), random=random.Random(), limits=limits)  # noqa: S311
         return list(result.fields), [list(row) for row in result.rows()]
 

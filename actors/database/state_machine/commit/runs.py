@@ -44,7 +44,7 @@ class Runner:
         own = executor.context_of(transaction).limited(
             cancelled=supervision.cancelled, before_rows=supervision.before_rows
         )
-        work = own.begin(start, database.ids, explicit=fires and defers_checks(start))
+        work = own.new_transaction(start, database.ids, explicit=fires and defers_checks(start))
         result = work.run(context.prepared, context.parameters)
         write = _write_of(context, start, work.write_set, work.fork, [result])
         if fires:
@@ -68,7 +68,7 @@ class Runner:
                 # A later statement must not complete what a constraint requires of an earlier one.
                 checks_each = start.schema.has_required
                 root = start.fork() if checks_each else start
-                work = own.begin(root, context.database.ids, shared=not checks_each)
+                work = own.new_transaction(root, context.database.ids, shared=not checks_each)
             transaction.on(Event.RUN)
             work.limits = own.limits
             if (result := work.run_small(prepared, context.parameters)) is None:

@@ -307,7 +307,7 @@ class Firer:
         own, body = fired.context, body_of(fired.trigger.definition)
         prepared = own.engine.prepare(body.text)
         self._executor.guard.check_rights(own.user, own.database, rights_for(prepared))
-        work = own.begin(root, context.database.ids, explicit=is_partial, shared=False)
+        work = own.new_transaction(root, context.database.ids, explicit=is_partial, shared=False)
         parameters = body.parameters(fired.events, work.root, client_metadata(fired.metadata))
         for _ in work.run(prepared, parameters).chunks():
             pass  # a statement that only reads fails while its rows are made

@@ -327,9 +327,9 @@ def test_functions_leave_the_servers_own_procedures_alone() -> None:
     for functions in ({}, dict([make_registration(numbers, "numbers", ("a", "b"))])):
         server.executor.set_functions(server.machine.replica.databases, functions)
         prepared = server.engine.prepare("CALL db.ping()")
-        transaction = server.executor.binder.context(Request(), server.database.record).begin(
-            Root.empty()
-        )
+        transaction = server.executor.binder.context(
+            Request(), server.database.record
+        ).new_transaction(Root.empty())
         assert transaction.run(prepared).rows() == [("mine",)]
 
 

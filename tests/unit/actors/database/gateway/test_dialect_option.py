@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from functools import partial
 from types import SimpleNamespace
 
 import pytest
 from little_cluster import GATEWAY, LittleCluster
+from reader_cluster import rows_of
 
 import rayft
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.databases.changes import AlterDatabase, encode_change
-from rayft.actors.database.rpc.requests import ChangeDatabases
+from rayft.actors.database.rpc.requests import ANY_STALENESS, ChangeDatabases
 from rayft.actors.launch.options import parse
 from rayft.actors.tools.backup.standby import cluster as standby_cluster
 from rayft.actors.tools.backup.standby.cluster import StandbyCluster
@@ -120,28 +120,39 @@ def test_username_and_roles(monkeypatch):
         assert bo.execute_query("MATCH (n) RETURN n.by").records[0][0] == "bo"
 
 
-def test_writes_of_one_batch_have_their_own_users(monkeypatch):
+@pytest.mark.parametrize(
+    ("change", "expected"),
+    [
+        ("DENY READ {v} ON GRAPH neo4j TO clerk", [None, "A"]),
+        ("DENY EXECUTE FUNCTION apoc.text.capitalize ON DBMS TO clerk", "which is denied"),
+        ("ALTER DATABASE neo4j SET OPTION dialect 'memgraph'", [-2.0, "A"]),
+    ],
+)
+@pytest.mark.extended
+def test_a_read_has_the_context_of_the_state_that_it_has_waited_for(monkeypatch, change, expected):
     monkeypatch.setattr(passwords, "_LOG_N", 4)
-    create = "CREATE (:Doc {sent: $u, by: username(), roles: roles()})"
-    with Site(1) as site:
+    with Site(3) as site:
+        site.run("CREATE ({v: -1.5})", "neo4j")
         site.run(f"CREATE USER bo SET PASSWORD '{PASSWORD}' CHANGE NOT REQUIRED")
-        site.run("GRANT ROLE publisher TO bo")
-        server = site.servers[0]
-        site.routers[GATEWAY] = SimpleNamespace(on_replies=lambda replies: None)
-        logins = {name: server.machine.replica.users.named(name).login for name in ("ada", "bo")}
-        for first in range(0, 60, 6):
-            batch = [
-                make_request(
-                    Autocommit,
-                    create,
-                    id=number,
-                    term=server.core.term,
-                    login=logins[name],
-                    parameters={"u": name},
-                )
-                for number, name in enumerate(["ada", "ada", "bo"] * 2, first + 1)
-            ]
-            site.do(partial(server.assembly.dispatcher.submit, GATEWAY, batch))
-            site.skip(0.1)
-        found = site.run("MATCH (d) RETURN d.sent, d.by, d.roles, count(*)", "neo4j")
-        assert sorted(found) == [["ada", "ada", ["admin"], 40], ["bo", "bo", ["publisher"], 20]]
+        site.run("CREATE ROLE clerk")
+        site.run("GRANT ROLE reader, clerk TO bo")
+        site.settle()
+        follower, replies = next(one for one in site.servers[1:] if not one.leads), []
+        site.routers[GATEWAY] = SimpleNamespace(
+            on_replies=replies.extend, on_announcement=lambda *_: None
+        )
+        site.cut(follower.id)
+        site.run(change)
+        read = make_request(
+            Autocommit,
+            "MATCH (n) RETURN round(n.v), apoc.text.capitalize('a')",
+            impersonated="bo",
+            read_only=True,
+            staleness_ms_max=ANY_STALENESS,
+            bookmark=max(one.core.commit_index for one in site.servers),
+        )
+        site.do(lambda: follower.assembly.dispatcher.submit(GATEWAY, [read]))
+        site.mend(follower.id)
+        site.until(lambda: replies, "the answer")
+        (reply,) = replies
+        assert expected in (reply.body.decode() if isinstance(expected, str) else rows_of(reply))

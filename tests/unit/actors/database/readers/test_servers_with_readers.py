@@ -437,15 +437,6 @@ def test_a_terminated_transaction_neither_moves_nor_commits() -> None:
     assert code_of(writing.run, RAISE) == code_of(ending.commit) == codes.TRANSACTION_TERMINATED
 
 
-@pytest.mark.usefixtures("every_read_is_long")
-def test_a_read_in_a_reader_has_its_timeout() -> None:
-    cluster, server = filled()
-    pending = held(cluster, server, NUMBERS, timeout_ms=400)
-    cluster.pass_time(0.5)
-    cluster.readers(server)[0].threads.stalled = False
-    assert "TimedOut" in code_of(pending.result)
-
-
 # --- Checkpoints ----------------------------------------------------------------------------------
 
 

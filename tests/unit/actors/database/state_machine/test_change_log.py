@@ -51,7 +51,7 @@ def rows(machines: Machines, query: str, server_id: int = 0, **values: Any) -> l
     transaction = (
         server.executor.binder.context(Request(), database.record)
         .limited(caller=None)
-        .begin(database.view())
+        .new_transaction(database.view())
     )
     return [tuple(row) for row in transaction.run(server.engine.prepare(query), values).rows()]
 

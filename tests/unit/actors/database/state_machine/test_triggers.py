@@ -30,7 +30,9 @@ HOOK_FAILED = b"Neo.ClientError.Transaction.TransactionHookFailed"
 
 def rows_of(machine: Any, query: str) -> list[Any]:
     database = machine.replica.database
-    reader = machine.executor.binder.context(Request(), database.record).begin(database.view())
+    reader = machine.executor.binder.context(Request(), database.record).new_transaction(
+        database.view()
+    )
     found = reader.run(machine.executor.binder.engine(database.record).prepare(query)).rows()
     return [row[0] if len(row) == 1 else tuple(row) for row in found]
 

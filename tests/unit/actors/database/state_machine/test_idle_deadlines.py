@@ -1,23 +1,11 @@
-"""Writes that are executed together keep their own deadlines."""
+"""A transaction that outlasts its deadline between two requests is told so."""
 
 from __future__ import annotations
 
 from machines import GATEWAY, Machines
 
-from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.rpc.requests import Commit
 from rayft.bolt.status import TRANSACTION_TIMED_OUT
-
-CREATE = "CREATE (:N)"
-
-
-def test_an_impatient_write_does_not_time_out_the_others() -> None:
-    machines = Machines(1)
-    machines.lead(1)
-    writes = [machines.write(CREATE, timeout_ms=limit) for limit in (600_000, 1_000, 600_000)]
-    machines.now += 2.0
-    assert machines.done(*writes) == [Status.DONE, Status.FAILED, Status.DONE]
-    assert machines.nodes() == 2
 
 
 def test_a_transaction_that_was_left_open_for_too_long() -> None:

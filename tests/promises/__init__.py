@@ -1,0 +1,1 @@
+"""The promises of the manual, checked on every way that a statement can take."""
