@@ -12,8 +12,10 @@ import os
 import secrets
 import socket
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Coroutine, Sequence
+from concurrent.futures import Future
 from contextlib import suppress
+from contextvars import Context
 from math import inf
 from types import SimpleNamespace
 from typing import Any
@@ -108,13 +110,13 @@ class InProcessGateway:
         With ``drain``, guests first get some seconds to finish their transactions and results.
         """
         if drain and self._shared is not None:
-            draining = asyncio.run_coroutine_threadsafe(self._drain(), self._loop)
+            draining = self._start(self._drain())
             with suppress(TimeoutError):
                 draining.result(CALL_SECONDS_MAX)
         with self._lock:
             self._stopped = True
         if self._thread.is_alive():
-            asyncio.run_coroutine_threadsafe(self._end_clients(), self._loop)
+            self._start(self._end_clients())
             self._thread.join()
             self._server.assembly.executor.transactions.close_clients(self._key)
         for one in self._handle_sockets:  # a forked child may keep the gateway's end open
@@ -131,7 +133,7 @@ class InProcessGateway:
                 raise ConnectionRefusedError("the database is closed")
             client, accepted = socket.socketpair()
             self._handle_sockets.add(client)
-            asyncio.run_coroutine_threadsafe(self._accept(accepted), self._loop)
+            self._start(self._accept(accepted))
         return client
 
     def listen(self, port: int) -> None:
@@ -139,7 +141,7 @@ class InProcessGateway:
         with self._lock:
             if self._stopped:
                 raise ConnectionRefusedError("the database is closed")
-            listening = asyncio.run_coroutine_threadsafe(self._listen(port), self._loop)
+            listening = self._start(self._listen(port))
         listening.result(CALL_SECONDS_MAX)
 
     def share(self, listening: socket.socket) -> None:
@@ -170,6 +172,13 @@ class InProcessGateway:
 
     def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
         self._call_soon(self._router.on_announcement, server_id, term, leader, role)
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> Future[None]:
+        """Run a coroutine in the event loop, without the caller's context variables.
+
+        A socket's transport would keep those, and they may lead to the handle at its other end.
+        """
+        return Context().run(asyncio.run_coroutine_threadsafe, work, self._loop)
 
     def _call_soon(self, callback: Callable[..., None], *arguments: Any) -> None:
         if threading.get_ident() == self._thread.ident and not self._stopped:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import errno
 import gc
 import json
@@ -30,6 +31,7 @@ from rayft.actors.launch.in_process.database import Access, InProcessDatabase
 from rayft.actors.launch.in_process.server import InProcessServer
 from rayft.actors.launch.options import parse, plan_launch
 from rayft.actors.platform.process_memory import MeasuredMemory
+from tests.cluster.running import eventually
 
 
 def count(db: rayft.Database) -> int:
@@ -46,6 +48,16 @@ def test_a_directory_is_shared_until_its_last_handle_closes(tmp_path: Path) -> N
             rayft.open(tmp_path / "graph", query_timeout=5)
     with rayft.open(tmp_path / "graph", query_timeout=5) as again:
         assert (count(again), again.servers()[0]["incarnation"]) == (1, 2)
+
+
+def test_a_dropped_handle_of_a_coroutine_closes_its_connection(tmp_path: Path) -> None:
+    def is_alone() -> bool:
+        gc.collect()
+        return len(db.query("CALL dbms.listConnections()").data()) == 1
+
+    with rayft.open(tmp_path) as db:
+        asyncio.run(rayft.open(tmp_path).aquery("CREATE ()"))
+        eventually(is_alone, "the other handle's connection is closed", 20)
 
 
 def test_a_temporary_database_leaves_nothing_behind() -> None:
