@@ -17,7 +17,7 @@ from contextlib import ExitStack, suppress
 from pathlib import Path
 
 import pytest
-from running import eventually
+from running import eventually, frozen
 
 import rayft
 from rayft.actors.cli.backup_commands import backup
@@ -27,6 +27,7 @@ from rayft.actors.cli.transfer.export_command import export
 from rayft.actors.cli.transfer.import_command import import_files
 from rayft.actors.launch.in_process import sharing
 from rayft.actors.launch.in_process.sharing import announcement
+from rayft.actors.tools.client import bolt_connection
 
 pytestmark = pytest.mark.extended
 
@@ -323,3 +324,42 @@ def test_a_socket_out_of_reach_is_not_waited_for(root, monkeypatch):
             rayft.open(root, shared=True)
     finally:
         server.release()
+
+
+def test_a_timeout_holds_while_the_serving_process_is_paused(root, other, monkeypatch):
+    other.open()
+    with ExitStack() as stack:
+        small, large, begins, commits = (
+            stack.enter_context(rayft.open(root, shared=True)) for _ in range(4)
+        )
+        with pytest.raises(rayft.QueryError) as caught:
+            small.query("CALL apoc.util.sleep(9000)", timeout=0.1)
+        assert caught.value.code.endswith("TransactionTimedOut")
+        monkeypatch.setattr(bolt_connection, "PROBE_SECONDS_MAX", 0.1, raising=False)
+        commits.query("BEGIN", timeout=3)
+        commits.query("CREATE ()")
+        with frozen(other.process.pid):
+            for db, text, size in (
+                (small, "CREATE ()", 1),
+                (large, "RETURN $x", 2**22),
+                (commits, "COMMIT", 0),
+            ):
+                with pytest.raises(rayft.QueryError, match=r"hangs\)\. This may or") as caught:
+                    db.query(text, x="x" * size, timeout=0.1)
+                assert "Nothing was done" not in str(caught.value)
+            with pytest.raises(rayft.NotReachable, match="time is up"):
+                begins.query("BEGIN", timeout=0.1)
+            monkeypatch.setattr("rayft.actors.tools.client.shared.TAKE_OVER_SECONDS_MIN", 1e6)
+            with pytest.raises(rayft.NotReachable, match="Nothing was done"):
+                small.query("CREATE ()", timeout=0.1)  # it has no connection left
+        assert count(small) <= 2
+
+
+def test_a_write_that_was_sent_is_not_said_to_be_undone(root, other, monkeypatch):
+    monkeypatch.setattr("rayft.actors.tools.client.query_runner.RECONNECT_SECONDS_MAX", 0.1)
+    other.open()
+    with rayft.open(root, shared=True) as db, frozen(other.process.pid):
+        db._pool._idle[0].limit_waiting(0.1)
+        with pytest.raises(rayft.QueryError, match="may or may not") as caught:
+            db.query("CREATE ()")
+    assert "Nothing was done" not in str(caught.value)

@@ -20,8 +20,10 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any
+from math import inf
+from typing import Any, TypeVar
 
+from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bearer_tokens import RenewedToken, token_to_send
 from rayft.bolt import status as codes
 from rayft.bolt.columns import COLUMNS_TAG
@@ -33,12 +35,16 @@ from rayft.bolt.packer import Packer
 from rayft.bolt.records import encode_request, unpack_message
 from rayft.bolt.versions import COLUMNS_PATCH, PROTOCOLS, Dialect
 
-__all__ = ["BoltConnection", "ConnectionLost", "Endpoint", "NotBolt", "Refused"]
+__all__ = ["BoltConnection", "ConnectionLost", "Endpoint", "NotBolt", "Refused", "Unresponsive"]
 
 RECEIVED_BYTES_MAX = 256 * 1024
 GREETING_SECONDS_MAX = 10.0
 # How long to wait for an answer from a server that does not announce keep-alive messages.
 ANSWER_SECONDS_MAX = 1_300.0
+# A server that is silent for so long after a request's timeout is probed, and has so long to react.
+GRACE_SECONDS, PROBE_SECONDS_MAX = 0.25, 2.0
+
+T = TypeVar("T")
 
 # Newest first: 6.1 and 6.0, 5.8 to 5.6, 5.4 to 5.1 (which have LOGON).
 _OFFERED = bytes((0, 1, 1, 6, 0, 2, 8, 5, 0, 3, 4, 5, 0, 0, 0, 0))
@@ -78,6 +84,10 @@ class ConnectionLost(Exception):
 
 class NotBolt(ConnectionLost):
     """The server at an address does not speak Bolt."""
+
+
+class Unresponsive(ConnectionLost):
+    """A request's timeout has passed, and its server does not even answer a handshake."""
 
 
 class Refused(Exception):
@@ -154,6 +164,7 @@ class BoltConnection:
         self._skipped = 0  # answers that nobody waits for
         self.before_sending: Callable[[], None] | None = None  # receives what was asked for earlier
         self.lost = False
+        self.due_at = inf  # when the timeout of its query or transaction ends
         self.user = 0  # the thread that has taken it from its pool, if any
         self._renews = False  # it has logged on with a token for which another one can be fetched
         token, self._replaced_at = token_to_send(endpoint.token)
@@ -272,6 +283,7 @@ class BoltConnection:
 
     def limit_waiting(self, seconds: float) -> None:
         """Take the connection for lost if it is silent for ``seconds`` from now on."""
+        self.due_at = inf
         with suppress(OSError):  # it is closed already
             self._socket.settimeout(max(seconds, 0.001))
 
@@ -316,10 +328,37 @@ class BoltConnection:
             raise ConnectionLost("the connection was closed", sent=False)
         self._check_process()
         try:
-            self._socket.sendall(data)
+            if self.due_at == inf:
+                self._socket.sendall(data)
+            else:
+                rest = memoryview(data)
+                while rest:
+                    rest = rest[self._watched(self._socket.send, rest) :]
         except OSError as error:
             self.lost = True
             raise ConnectionLost(_reason(error), sent=True) from error
+
+    def _watched(self, call: Callable[[Any], T], argument: Any) -> T:
+        """Send or receive, and raise ``Unresponsive`` if the server hangs past ``due_at``.
+
+        A server that lives enforces the timeout itself, and only its answer tells the outcome.
+        """
+        if self.due_at == inf:
+            return call(argument)
+        usual = self._socket.gettimeout()
+        seconds = max(self.due_at - time.monotonic(), 0.0) + GRACE_SECONDS
+        if seconds < (usual or inf):
+            self._socket.settimeout(seconds)
+            try:
+                return call(argument)
+            except TimeoutError:
+                self.due_at = inf
+            finally:
+                self._socket.settimeout(usual)
+            if _hangs(self.endpoint):
+                self.lost = True
+                raise Unresponsive(f"the process that serves {self.endpoint} hangs", sent=True)
+        return call(argument)
 
     # ----------------------------------------------------------------- answers
 
@@ -364,7 +403,7 @@ class BoltConnection:
         while not self._bodies:
             self._check_process()
             try:
-                data = self._socket.recv(RECEIVED_BYTES_MAX)
+                data = self._watched(self._socket.recv, RECEIVED_BYTES_MAX)
             except OSError as error:
                 self.lost = True
                 raise ConnectionLost(_reason(error), sent=True) from error
@@ -376,6 +415,18 @@ class BoltConnection:
                 self.lost = True
                 raise ConnectionLost(str(self._deframer.failure), sent=True)
         return self._bodies.popleft()
+
+
+def _hangs(endpoint: Endpoint) -> bool:
+    """Whether a gateway ignores a handshake. One that refuses it may be finishing its work."""
+    try:
+        with endpoint.open(PROBE_SECONDS_MAX) as probe:
+            probe.settimeout(PROBE_SECONDS_MAX)
+            probe.sendall(MAGIC + _OFFERED)
+            probe.recv(len(MAGIC))
+    except (OSError, RayftError) as error:
+        return isinstance(error, TimeoutError)
+    return False
 
 
 def has_rows(body: bytes) -> bool:

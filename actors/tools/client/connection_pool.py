@@ -38,6 +38,8 @@ RETRY_SECONDS_MIN, RETRY_SECONDS_MAX = 0.05, 0.5
 class ConnectionPool:
     """The connections of one handle. Threads may share it."""
 
+    fails_over = True  # whether another gateway may answer while one hangs
+
     def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
         self.place = place
         self.closed = False
@@ -71,6 +73,10 @@ class ConnectionPool:
                 return connection
             connection.abort()
         return self._connect(time.monotonic() + seconds)
+
+    def own_server(self) -> object | None:
+        """The database, while it is open in this process."""
+        return None
 
     def read_directly(
         self, text: str, parameters: Mapping[str, Any], database: str | None, timeout_ms: int
@@ -146,8 +152,7 @@ class ConnectionPool:
             if time.monotonic() + wait > deadline:
                 tried = "; ".join(reasons) or "none of its gateways answers any more"
                 raise NotReachable(
-                    f"The database does not answer ({tried}). Nothing was done. Check that it "
-                    "runs, and try again."
+                    f"The database does not answer ({tried}). Nothing was done. Check that it runs."
                 )
             time.sleep(wait)
             wait = min(2 * wait, RETRY_SECONDS_MAX)

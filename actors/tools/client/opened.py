@@ -100,6 +100,7 @@ class _DirectRows(Rows):
 class DirectoryPool(ConnectionPool):
     """The connections of a handle that ``rayft.open`` has returned."""
 
+    fails_over = False
     read_only = False
 
     def __init__(self, place: Place, root: Path) -> None:

@@ -25,7 +25,7 @@ import secrets
 import threading
 import time
 from collections.abc import Iterator, Mapping
-from math import isinf
+from math import inf, isinf
 from typing import Any, NamedTuple, NoReturn
 
 from rayft.actors.base.bookmarks import bookmark_of, index_of
@@ -33,7 +33,12 @@ from rayft.actors.base.errors import RayftError
 from rayft.actors.database.execution.query_settings import READ_LEVELS
 from rayft.actors.database.statements.classification import classify, rules_of, use_clauses
 from rayft.actors.tools.client.asynchronous import Aside
-from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Refused
+from rayft.actors.tools.client.bolt_connection import (
+    BoltConnection,
+    ConnectionLost,
+    Refused,
+    Unresponsive,
+)
 from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.errors import NotReachable, QueryError
 from rayft.actors.tools.client.handle_result import FIRST_ROWS, Result, Rows, Runner
@@ -158,7 +163,7 @@ class QueryRunner:
         sent = False  # it may have been done
         try:
             for _ in _attempts(deadline):
-                connection = self._take(deadline, sent)
+                connection = self._take(deadline, options, sent)
                 try:
                     values = packed(parameters, connection.dialect)
                     attach(None if is_command else connection, writes=not options.only_reads)
@@ -172,7 +177,7 @@ class QueryRunner:
                     check_not_given_up()
                     sent = sent or error.sent
                     connection.abort()
-                    if sent and not repeats:
+                    if (sent and not repeats) or self.gives_up(error):
                         _unknown(error)
                     continue
                 if sent and result.fields and result.summary.get("repeated"):
@@ -203,7 +208,11 @@ class QueryRunner:
         key = own_key or self.new_name()
         return end_write(self.pool, connection, self.database, key, since, has_key=bool(own_key))
 
-    def _take(self, deadline: float, sent: bool) -> BoltConnection:
+    def gives_up(self, error: ConnectionLost) -> bool:
+        """Whether a request's time is up, and the only server that could answer it hangs."""
+        return isinstance(error, Unresponsive) and not self.pool.fails_over
+
+    def _take(self, deadline: float, options: Options, sent: bool) -> BoltConnection:
         try:
             connection = self.pool.take(max(0.0, deadline - time.monotonic()))
         except RayftError as error:
@@ -211,12 +220,14 @@ class QueryRunner:
                 _unknown(error)
             raise
         connection.user = threading.get_ident()
+        if options.timeout and self.pool.own_server() is None:
+            connection.due_at = deadline
         return connection
 
     def give(self, connection: BoltConnection) -> None:
         """Return a connection to the pool, out of the reach of interrupts and cancellations."""
         detach(connection)
-        connection.user = 0
+        connection.user, connection.due_at = 0, inf
         self.pool.give(connection)
 
     def _run_on(
@@ -318,16 +329,18 @@ class Session:
             options = options._replace(transaction_id=self._name)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
         for _ in _attempts(deadline):
-            self._connection = connection = runner._take(deadline, sent=False)
+            self._connection = connection = runner._take(deadline, options, sent=False)
             try:
                 attach(connection)
                 connection.begin(runner.request_fields(options))
                 self.snapshot = str(connection.succeeded().get(_SNAPSHOT_KEY, ""))
                 runner.pool.transactions.add(self)
                 return
-            except ConnectionLost:
+            except ConnectionLost as error:
                 connection.abort()
                 check_not_given_up()
+                if runner.gives_up(error):
+                    raise NotReachable(f"The time is up, and {error}. Nothing was done.") from None
             except Refused as error:
                 connection.reset()
                 runner.give(connection)
@@ -472,6 +485,8 @@ class Session:
 
     def _settle(self, lost: ConnectionLost) -> None:
         """Ask whether the transaction was committed, after the answer to COMMIT was lost."""
+        if self._runner.gives_up(lost):
+            _unknown(lost)
         try:
             record = self._runner.outcome(self._name, self._since).single()
         except RayftError:
@@ -515,9 +530,11 @@ def _attempts(deadline: float) -> Iterator[None]:
 
 
 def _unknown(error: Exception) -> NoReturn:
+    # That sentence is about the attempt to connect again, and not about the request.
+    reason = str(error).replace(" Nothing was done.", "").rstrip(".")
     raise QueryError(
         codes.COMMIT_OUTCOME_UNKNOWN,
-        f"The database was lost before it answered ({error}). This may or may not have been "
+        f"The database was lost before it answered ({reason}). This may or may not have been "
         "done; check the data before you run it again.",
     ) from None
 

@@ -120,7 +120,7 @@ class SharedPool(DirectoryPool):
         return self._served if self._served is not None and self._served.is_serving else None
 
     def _connect(self, deadline: float) -> BoltConnection:
-        deadline = max(deadline, time.monotonic() + TAKE_OVER_SECONDS_MIN)
+        take_over_deadline = max(deadline, time.monotonic() + TAKE_OVER_SECONDS_MIN)
         pause, reach_deadline = POLL_SECONDS_MIN, inf
         while True:
             try:
@@ -128,7 +128,8 @@ class SharedPool(DirectoryPool):
             except ConnectionLost as reason:
                 is_far, now = isinstance(reason.__cause__, _OutOfReach), time.monotonic()
                 reach_deadline = min(reach_deadline, now + TAKE_OVER_SECONDS_MIN) if is_far else inf
-                if now + pause > min(deadline, reach_deadline):
+                hangs = isinstance(reason.__cause__, TimeoutError)  # so nobody can take over
+                if now + pause > min(deadline if hangs else take_over_deadline, reach_deadline):
                     raise NotReachable(
                         f"Process {self._server()} serves {self.root}, and does not answer "
                         f"({reason}). Nothing was done. If it hangs, end it: another process then "
