@@ -266,6 +266,8 @@ class LongWrites:
 
     def _execute(self, write: LongWrite, attempt: Attempt) -> None:
         context, transaction, start = write.context, write.transaction, attempt.start
+        if not context.database.is_available:  # it was dropped or stopped while this was queued
+            raise context.database.unavailable()
         supervision = Supervision(partial(_is_to_stop, write, attempt))
         if context.prepared is not None:
             attempt.write = self.runner.run(context, start, supervision)
