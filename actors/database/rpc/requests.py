@@ -15,6 +15,7 @@ from rayft.actors.database.auth.users import CLUSTER
 
 __all__ = [
     "ANY_STALENESS",
+    "KEPT_FOR_ARCHIVE",
     "Administer",
     "Backup",
     "BackupLog",
@@ -273,6 +274,13 @@ class EraseDeletedData(Request, kw_only=True, tag=29):
 
     only: str = ""  # the one database whose graph is rewritten; empty for all
     after: int = 0
+    awaits_archive: bool = True  # false once another server has answered with ``KEPT_FOR_ARCHIVE``
+
+
+KEPT_FOR_ARCHIVE = (
+    "It keeps its log until `rayft backup --every` has archived it, or until that archive is a day "
+    "behind. Make sure that the command runs, and try again."
+)
 
 
 class Administer(Request, kw_only=True, tag=22):

@@ -35,7 +35,7 @@ from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import Sender
 from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, SendNote
 from rayft.actors.database.rpc.replies import Reply
-from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.rpc.requests import EraseDeletedData, Request
 from rayft.actors.database.server.administration_server import Administrator, GatewayGone
 from rayft.actors.database.server.dispatch import Dispatcher
 from rayft.actors.database.server.event_loop import RaftServer
@@ -492,6 +492,7 @@ class Assembly(Keeper):
             dismiss=self._around.dismiss,
             become=self._become,
             on_parts=self.relay.deliver,
+            on_membership=self._share_machine,
             post=self.fleet.post,
         )
 
@@ -515,8 +516,10 @@ class Assembly(Keeper):
     def free_memory(self, done: Callable[[], None]) -> None:
         self.reclaimer.free(done)
 
-    def erase(self, database: int | None, after: int, done: Callable[..., None]) -> None:
-        self.upkeep.erasure.request(database, after, done)
+    def erase(
+        self, database: int | None, request: EraseDeletedData, done: Callable[..., None]
+    ) -> None:
+        self.upkeep.erasure.request(database, request, done)
 
     def new_id(self) -> str:
         return self._around.new_cluster_id()

@@ -481,7 +481,7 @@ class Dispatcher:
         def answer(*result: Any) -> None:
             self._executor.reply(context, _packed(context, list(result)))
 
-        machine.host.erase(number, request.after, answer)
+        machine.host.erase(number, request, answer)
 
     def _unknown(self, context: RequestContext) -> None:
         raise GraphError(OLDER, code=codes.DATABASE_UNAVAILABLE)

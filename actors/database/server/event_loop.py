@@ -174,6 +174,7 @@ class RaftServer:
         dismiss: tells a server that it is no member any more.
         become: called when a leader asks this server, before adding it, to be a witness or not.
         on_parts: takes the notes about parts of reads.
+        on_membership: is called when the membership has changed.
         post: is called before any effect of the core's steps, with the newly committed entries.
     """
 
@@ -190,11 +191,13 @@ class RaftServer:
         dismiss: Callable[[int], None] = lambda peer: None,
         become: Callable[[bool], None] = lambda witness: None,
         on_parts: Callable[[PartNote], None] = lambda note: None,
+        on_membership: Callable[[], object] = lambda: None,
         post: Callable[[Sequence[Entry]], None] = lambda entries: None,
     ) -> None:
         self.core = core
         self.unarchived = unarchived  # see ``committed_entries.unarchived_log``
         self._become, self._on_parts, self._post = become, on_parts, post
+        self._on_membership = on_membership
         self._log = log
         self._machine = machine
         self._network = network
@@ -376,6 +379,7 @@ class RaftServer:
             self._news = True
             self._sender.set_members(directories_of(ready.membership))
             self._administrator.membership_changed(ready.membership)
+            self._on_membership()
         if ready.sequence:
             self._persist(ready)
         if ready.committed:  # before others are told, because clients wait for it

@@ -7,6 +7,7 @@ from typing import Any, Protocol
 
 from rayft.actors.database.execution.runtime import Task
 from rayft.actors.database.rpc.peer_messages import ImageWanted
+from rayft.actors.database.rpc.requests import EraseDeletedData
 from rayft.actors.database.state_machine.divergence import Divergence
 
 __all__ = ["Host"]
@@ -47,7 +48,9 @@ class Host(Protocol):
     def free_memory(self, done: Callable[[], None]) -> None:
         """Return the memory that is not in use to the operating system, and then call ``done``."""
 
-    def erase(self, database: int | None, after: int, done: Callable[..., None]) -> None:
+    def erase(
+        self, database: int | None, request: EraseDeletedData, done: Callable[..., None]
+    ) -> None:
         """Queue an erasure of deleted data (``server/repair/erasure.py``)."""
 
     def new_id(self) -> str:

@@ -37,6 +37,9 @@ PIECE_BYTES = 2 * 2**20
 NOTE_SECONDS = 20.0
 # An archive that is behind by more is reported, but not for ever: it may have been given up.
 LATE_SECONDS, GIVEN_UP_SECONDS = 300.0, 24 * 3600.0
+# An archive asks every ten seconds. It has stopped if the leader has not heard from it for so long,
+# or, for all that other servers know, if it is so far behind.
+SILENT_SECONDS, STOPPED_SECONDS = 25.0, 90.0
 _P = PrivilegeAction
 _NOWHERE = 1 << 62
 _PACKER = Packer()
@@ -53,6 +56,7 @@ class LogArchiving:
         self._host = host
         self._pending: LogArchived | None = None  # since the last note; the least of several
         self._proposed_at = -NOTE_SECONDS
+        self._heard = -1, 0.0  # the term in which an archive last asked, and until when that counts
         self.lost = 0  # what followed this index was dropped before it was archived
 
     def submit(self, context: RequestContext) -> None:
@@ -74,6 +78,8 @@ class LogArchiving:
         # Who has more than there is keeps another cluster's log, and learns it from the answer.
         if 0 < index <= replica.applied_index:
             self._note(LogArchived(index, time_ms))
+            seconds = SILENT_SECONDS if after >= 0 else 0.0  # it wants no more entries
+            self._heard = replica.leading_term, self._runtime.clock() + seconds
         cluster_id, whole_index = replica.cluster_id, replica.whole_index
 
         def answer(found: EntriesFound) -> None:
@@ -106,6 +112,14 @@ class LogArchiving:
         archived = self._replica.archived
         behind = self._runtime.time_of_day() - archived.time_ms / 1000
         return archived.index if behind < GIVEN_UP_SECONDS else 0
+
+    @property
+    def has_stopped(self) -> bool:
+        """Whether no archive seems to fetch the log at present."""
+        term, until = self._heard
+        if term == self._replica.leading_term:
+            return self._runtime.clock() >= until
+        return self._runtime.time_of_day() - self._replica.archived.time_ms / 1000 > STOPPED_SECONDS
 
     @property
     def health(self) -> str:

@@ -11,7 +11,8 @@
                                some committed entries behind $after (-1: none), or null if they are
                                gone. The last one that is archived for good has the index $archived
                                (0: none) and the time $archived_ms. Changes of users are blank
-                               unless $users is true
+                               unless $users is true. An archive that stops sends $archived with an
+                               $after of -1
     RESTORE DATABASE BEGIN     $size, $replace: one row, ``restore``: the name of this restore.
                                With $blocks, a graph's UUID, a second column says that the parts
                                are to be that graph's blocks. Older servers ignore $blocks.

@@ -19,6 +19,7 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from io import BytesIO
@@ -120,6 +121,8 @@ class LogArchiver:
             while not self._stopped.wait(INTERVAL_SECONDS):
                 self.turn()
             self.turn()  # what is there by now
+            with self._lock, suppress(BackupRefused):
+                self._ask(-1, self.archived, self._latest_ms)  # so that no erasure waits for more
 
         self._thread = threading.Thread(target=scope, args=(work,), name="log-archive", daemon=True)
         self._thread.start()

@@ -38,7 +38,8 @@ async def _erase(context: Context, action: c.EraseDeletedData) -> Table:
             holders.append(["server", str(server), _REMOVED])
             continue
         try:
-            request = requests.EraseDeletedData(only=only, after=after)
+            awaits = all(remedy != requests.KEPT_FOR_ARCHIVE for _, _, remedy in holders)
+            request = requests.EraseDeletedData(only=only, after=after, awaits_archive=awaits)
             # A witness knows no users. Another server has checked this one's rights by now.
             asking = Caller(caller.router) if after and roles[server] == "witness" else caller
             index, found = await asking.ask(server, request, SECONDS_MAX)

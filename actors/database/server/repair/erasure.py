@@ -20,6 +20,7 @@ from rayft.actors.database.databases.directory import DatabaseRecord
 from rayft.actors.database.execution.database import Database, open_graph
 from rayft.actors.database.execution.failures import no_room
 from rayft.actors.database.execution.state_parts import PARTS, Holder
+from rayft.actors.database.rpc.requests import KEPT_FOR_ARCHIVE, EraseDeletedData
 from rayft.actors.database.server.repair.jobs import Job, Runner
 from rayft.actors.database.server.repair.rebuilding import Rebuilder, SideReplica
 from rayft.actors.database.server.repair.space import Space
@@ -57,7 +58,7 @@ _Holder = list[str]  # its kind, its name, and the remedy
 
 class _Wanted(NamedTuple):
     database: int | None  # the only one to rewrite
-    after: int  # the log index up to which deletions count, at least
+    request: EraseDeletedData
     done: Callable[[int, list[_Holder]], None]
 
 
@@ -85,12 +86,15 @@ class Erasure:
         _clear_scratch(self._disk)
 
     def request(
-        self, database: int | None, after: int, done: Callable[[int, list[_Holder]], None]
+        self,
+        database: int | None,
+        request: EraseDeletedData,
+        done: Callable[[int, list[_Holder]], None],
     ) -> None:
         """Queue an erasure. ``done`` gets the index of a clean checkpoint, and the holders."""
         if len(self.waiting) >= WAITING_MAX:
             raise no_room("Other erasures are under way. Wait for them to end.")
-        self.waiting.append(_Wanted(database, after, done))
+        self.waiting.append(_Wanted(database, request, done))
 
     def run(self) -> Job[None]:
         """Execute the oldest request. It stays in the queue if this job is cancelled."""
@@ -111,7 +115,7 @@ class Erasure:
         deadline = self._clock() + PATIENCE_SECONDS
         if not self._thread.takes_snapshots:
             raise GraphError("it keeps its whole log, since log_size_snapshot_threshold is -1")
-        while self._replica.applied_index < wanted.after:
+        while self._replica.applied_index < wanted.request.after:
             if self._clock() > deadline:
                 raise GraphError("it is behind the leader")
             yield
@@ -133,18 +137,19 @@ class Erasure:
         files = {name for name in names if not name.endswith(spares.SUFFIX)}
         if (yield from self._space.empty_files(0.0)):
             raise GraphError("a file is damaged, or its disk has no room to rewrite it")
-        yield from self._await_archive(last)
-        yield from self._await_removal(segments, files)
+        if (yield from self._await_archive(last, wanted.request.awaits_archive)):
+            yield from self._await_removal(segments, files)
+        else:
+            holders.append(["server", self._server, KEPT_FOR_ARCHIVE])
 
-    def _await_archive(self, index: int) -> Job[None]:
-        """Wait until an archive of the log, if there is one, has the entries up to ``index``."""
+    def _await_archive(self, index: int, may_wait: bool) -> Job[bool]:
+        """Wait while a running archive lacks entries up to ``index``; return whether none does."""
         archiving, deadline = self._thread.machine.archiving, self._clock() + ARCHIVE_SECONDS
         while archiving.lost < archiving.awaited_index < index:
-            if self._clock() > deadline:
-                raise GraphError(
-                    "it keeps the log until rayft backup has archived it, or for a day"
-                )
+            if not may_wait or archiving.has_stopped or self._clock() > deadline:
+                return False
             yield
+        return True
 
     def _chosen(self, wanted: _Wanted) -> list[DatabaseRecord]:
         records = self._replica.databases.directory

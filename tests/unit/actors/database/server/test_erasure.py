@@ -22,8 +22,11 @@ from rayft.actors.database.rpc import requests
 from rayft.actors.database.rpc.replies import Status
 from rayft.actors.database.server.repair import erasure
 from rayft.actors.database.server.repair.space import Space
+from rayft.actors.database.state_machine import log_archiving
 from rayft.actors.database.state_machine.log_commands import LogArchived
 from rayft.actors.database.storage.disk import FileDisk
+from rayft.actors.tools.backup.locations import location_of
+from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
 from rayft.graph.storage import snapshot
 from rayft.graph.storage.cells import portions, properties
 from rayft.graph.storage.digest import digest
@@ -31,6 +34,7 @@ from rayft.graph.storage.index import sorted_entries
 from rayft.graph.storage.index.sort_keys import END
 from rayft.graph.storage.stored import index_runs
 from tests.checkers.integrity import check_integrity
+from tests.life.site import Site
 
 NUMBER = 0x1122334455667788
 SECRETS = b"secret", struct.pack("<q", NUMBER)
@@ -221,6 +225,46 @@ def test_an_archive_keeps_the_log_unless_it_was_given_up(
     _, holders = value_of(cluster.ask(requests.EraseDeletedData))
     gc.collect()
     assert ("archived" in str(holders)) == bool(secrets_in(tmp_path)) == (not days)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("is_killed", [False, True])
+def test_no_server_waits_for_an_archive_that_has_stopped(
+    is_killed: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def ask(after: int, archived: int, archived_ms: int) -> AnswerOfLog:
+        values = {"after": after, "archived": archived, "archived_ms": archived_ms}
+        return AnswerOfLog(*site.run("BACKUP LOG", **values)[0])
+
+    def counted(*given: Any) -> Any:
+        job = await_archive(*given)
+        try:
+            while True:
+                waits.append(next(job))
+                yield
+        except StopIteration as end:
+            return end.value
+
+    waits, await_archive = [], erasure.Erasure._await_archive
+    monkeypatch.setattr(erasure.Erasure, "_await_archive", counted)
+    monkeypatch.setattr(erasure, "ARCHIVE_SECONDS", 0.5)
+    with Site(3) as site:
+        archiver = LogArchiver(location_of(str(tmp_path)), ask, report=print)
+        archiver.turn()
+        site.run("CREATE (:N {i: 7})", "neo4j")
+        archiver.turn()
+        site.skip(log_archiving.NOTE_SECONDS)
+        archiver.turn()  # it reports what the last turn has written
+        if is_killed:
+            site.skip(30)
+        else:
+            archiver.start()
+            archiver.stop()
+        site.run(DELETE, "neo4j")
+        with site.hurrying():
+            rows = site.run("ERASE DELETED DATA")
+    assert ["archived" in remedy for _, _, remedy in rows] == [True] * 3
+    assert not waits
 
 
 @pytest.mark.parametrize("spacing", [1, 10], ids=["dense", "thin"])

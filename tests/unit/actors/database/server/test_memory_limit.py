@@ -17,6 +17,7 @@ from rayft.actors.database.execution.memory_pool import default_limit
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import (
+    Administer,
     Begin,
     Commit,
     FreeMemory,
@@ -511,6 +512,20 @@ def test_servers_of_one_machine_share_it(hosts: list[str], sharing: list[int]) -
     # Servers that --servers has added are told no address.
     assert [servers_on_host(membership, n, "") for n in (1, 2, 3)] == sharing
     assert servers_on_host(membership, 5, places[1]) == sharing[0] + 1  # it is about to join
+
+
+def test_servers_have_their_shares_as_soon_as_one_is_added(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reclaimer, "host_key", lambda host: "one machine")
+    cluster = LittleCluster(1)
+    servers = cluster.leader(), cluster.join()
+    cluster.pass_time(1.0)
+    for server in servers:
+        server.memory.machine_bytes = 4096 * MIB
+        monkeypatch.setattr(server.assembly, "sweep", lambda: None)
+    assert cluster.ask(Administer, "ADD SERVER 2 AT '10.0.0.2:7000'").status is Status.DONE
+    assert cluster.pass_time(5, lambda: 2 in servers[1].core.membership.voters)
+    for server in servers:
+        assert server.machine.executor.memory.limit_bytes == default_limit(server.memory, 2)
 
 
 def test_a_server_has_its_share_before_it_applies_its_log(monkeypatch: pytest.MonkeyPatch) -> None:
