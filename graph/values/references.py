@@ -28,6 +28,7 @@ __all__ = [
     "Work",
     "boxed",
     "concat_values",
+    "has_references",
     "materialise",
     "materialise_column",
     "objects",
@@ -320,6 +321,11 @@ def _fetched(
             check()
         found += fetch(np.array(ids[start : start + _FETCHED_ROWS], np.int64))
     return found
+
+
+def has_references(value: Any, check: Callable[[], None]) -> bool:
+    """Whether a value refers to stored entities. Raises as ``materialise_column`` does."""
+    return _collect(value, set(), set(), Work(check))
 
 
 def _collect(value: Any, nodes: set[int], relationships: set[int], work: Work) -> bool:

@@ -10,6 +10,8 @@ from itertools import islice
 from sys import getrefcount, getsizeof
 from typing import Any
 
+import numpy as np
+
 from rayft.graph.errors import too_large
 from rayft.graph.values import Node, NumberVector, Relationship
 from rayft.graph.values.references import ELEMENTS_MAX, NESTING_LEVELS_MAX
@@ -35,6 +37,8 @@ def own_bytes(value: Any, levels: int = _SAMPLED_LEVELS) -> int:
     size = getsizeof(value)
     if type(value) is list:
         sample = value[:: len(value) // _SAMPLED_MEMBERS or 1]
+    elif type(value) is np.ndarray:
+        sample = value[:: len(value) // _SAMPLED_MEMBERS or 1].tolist()
     elif type(value) is dict:
         sample = list(islice(value.values(), 2 * _SAMPLED_MEMBERS))
     elif type(value) in (Node, Relationship):  # a virtual one

@@ -15,7 +15,14 @@ import numpy.typing as npt
 
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
-__all__ = ["CODED_ROWS_MIN", "Dictionary", "TextList", "TextVector", "distinct_codes"]
+__all__ = [
+    "CODED_ROWS_MIN",
+    "Dictionary",
+    "TextList",
+    "TextVector",
+    "coded_texts",
+    "distinct_codes",
+]
 
 # Fewer rows are sooner handled as strings than as codes.
 CODED_ROWS_MIN = 512
@@ -114,6 +121,15 @@ class TextVector(Vector):
     def decoded(self, codes: IntArray) -> Vector:
         """The strings that some codes of the same dictionary stand for, as a plain vector."""
         return Vector(Kind.STRING, self.dictionary.take(codes))
+
+
+def coded_texts(texts: list[str]) -> Vector:
+    """Strings as a vector, which has codes if they are many and the first ones repeat."""
+    if len(texts) < CODED_ROWS_MIN or 2 * len(set(texts[:CODED_ROWS_MIN])) > CODED_ROWS_MIN:
+        return Vector.objects(texts, Kind.STRING)
+    places = {text: place for place, text in enumerate(dict.fromkeys(texts))}
+    distinct = TextList().add(Vector.objects(list(places), Kind.STRING))
+    return distinct.take(np.fromiter(map(places.__getitem__, texts), np.int64, len(texts)))
 
 
 def distinct_codes(codes: IntArray) -> tuple[IntArray, IntArray]:

@@ -32,6 +32,7 @@ from rayft.graph.cypher.expressions.expressions import (
     junction_operands,
 )
 from rayft.graph.cypher.expressions.lambdas import quantify
+from rayft.graph.cypher.expressions.membership import Members, is_member
 from rayft.graph.cypher.expressions.regex import matches_regex
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, LARGE_VALUE, Compiled, Scope
@@ -464,14 +465,14 @@ def _numbers(g: Generator, expression: syntax.Expression, kind: Kind, row: Row) 
 def _is_member(run: FunctionRun, value: Any, items: Any) -> bool | None:
     if type(items) is list:
         run.spend(len(items) >> 2)
-    return collections.is_member(value, items, fall_back)
+    return is_member(value, items, fall_back)
 
 
-def _members(run: FunctionRun, items: Any) -> collections.Members | None:
+def _members(run: FunctionRun, items: Any) -> Members | None:
     if items is None:
         return None
     run.spend(len(as_list(items)) >> 4)
-    return collections.Members(as_list(items))
+    return Members(as_list(items))
 
 
 def _call(g: Generator, expression: syntax.FunctionCall, row: Row) -> Value:

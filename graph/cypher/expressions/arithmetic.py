@@ -17,19 +17,25 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.runtime.evaluation import (
     LARGE_VALUE,
     BinaryNode,
     Compiled,
     Context,
     counted,
+    counted_lists,
     without_operands,
 )
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.nested.base import NestedVector
+from rayft.graph.values.nested.list_operations import as_lists, joined, typed_lists
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import boxed, objects, plain_texts, tighten
 from rayft.graph.values.temporal.vector_arithmetic import moved
 from rayft.graph.values.temporal.vector_fields import cell_operands
+from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, TextVector, distinct_codes
 from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
 
 __all__ = [
@@ -122,6 +128,10 @@ def _calculated(
     operator: str, left: Vector, right: Vector, length: int, context: Context
 ) -> Vector:
     """``left operator right``; either may be a constant of length 1."""
+    if (isinstance(left, NestedVector) or isinstance(right, NestedVector)) and (
+        lists := counted_lists(_appended(operator, left, right, length), context)
+    ):
+        return lists
     if length > _SMALL_ROWS:
         is_numeric = left.kind in _NUMERIC and right.kind in _NUMERIC
         vector = (_typed if is_numeric else _joined)(operator, left, right, length)
@@ -135,16 +145,46 @@ def _calculated(
     return tighten(counted((scalar(a, b) for a, b in pairs), context))
 
 
+def _appended(operator: str, left: Vector, right: Vector, length: int) -> ListVector | None:
+    """A column of lists joined with lists, or with elements; None for other operands."""
+    if operator not in ("+", "||"):
+        return None
+    sides = repeat(left, length), repeat(right, length)
+    typed = list(map(typed_lists, sides))
+    if not (any if operator == "+" else all)(typed):
+        return None
+    return joined([lists or as_lists(side) for lists, side in zip(typed, sides, strict=True)])
+
+
 def _joined(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:
     """Concatenate strings without nulls, unless one may be so long that it has to be counted."""
     kinds = _JOINED_KINDS.get(operator, ())
     if left.kind not in kinds or right.kind not in kinds:
         return None
+    if length >= CODED_ROWS_MIN and (coded := _joined_codes(left, right, length)) is not None:
+        return coded
     firsts, seconds = plain_texts(left), plain_texts(right)
     if not firsts or not seconds or max(map(len, firsts)) + max(map(len, seconds)) > LARGE_VALUE:
         return None
     sides = (texts if len(texts) == length else texts * length for texts in (firsts, seconds))
     return objects(list(map(add, *sides)), Kind.STRING)
+
+
+def _joined_codes(left: Vector, right: Vector, length: int) -> Vector | None:
+    """Concatenate each pair of codes once, if both sides are constants or have few strings."""
+    pairs, count = np.zeros(length, np.int64), 1
+    for side in (left, right):
+        if isinstance(side, TextVector):
+            width = side.dictionary.code_count
+            pairs, count = pairs * width + side.codes, count * width
+        if 2 * count > length or (len(side) > 1 and not isinstance(side, TextVector)):
+            return None
+    met, places = distinct_codes(pairs)
+    rows = np.empty(len(met), np.int64)
+    rows[places] = np.arange(length)
+    left, right = (side if len(side) == 1 else side.take(rows) for side in (left, right))
+    texts = _joined("+", left, right, len(rows))
+    return None if texts is None else TextList().add(texts).take(places)
 
 
 def _typed(operator: str, left: Vector, right: Vector, length: int) -> Vector | None:

@@ -1,7 +1,7 @@
 """Leaves and access: literals, parameters, variables, properties, labels, IS NULL.
 
 Access to a property of a NODE or RELATIONSHIP vector is one gather from the store for the whole
-chunk. Anything else (maps, temporal values, points, references in mixed columns) goes row by row.
+chunk. Columns of maps and dates have their fields. Anything else goes row by row.
 """
 
 from __future__ import annotations
@@ -23,10 +23,12 @@ from rayft.graph.cypher.runtime.evaluation import (
 )
 from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values import Node, Relationship, semantics
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.structs import MapVector
 from rayft.graph.values.points import point_field
 from rayft.graph.values.references import NodeRef, RelationshipRef, boxed, tighten
 from rayft.graph.values.temporal import values
-from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.temporal.vector import TemporalVector, as_cells
 from rayft.graph.values.temporal.vector_fields import component_vector
 from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
@@ -45,9 +47,13 @@ __all__ = [
 
 def repeat(vector: Vector, length: int) -> Vector:
     """A vector of length 1 as one of ``length`` rows; others unchanged."""
-    if len(vector.data) == length:
+    if len(vector) == length:
         return vector
-    assert len(vector.data) == 1, "only a constant may be repeated"
+    assert len(vector) == 1, "only a constant may be repeated"
+    if vector.kind is Kind.OBJECT and length >= NESTED_ROWS_MIN:
+        vector = as_cells(vector) or vector
+    if type(vector) is not Vector:
+        return vector.take(np.zeros(length, dtype=np.int64))
     valid = None if vector.valid is None else np.repeat(vector.valid, length)
     return Vector(vector.kind, np.repeat(vector.data, length), valid)
 
@@ -169,6 +175,8 @@ def property_vector(subject: Vector, key: str, context: Context) -> Vector:
         if context.check_deleted and has_nulls(found):
             check_alive(subject, found.null_mask(), context)
         return found
+    if isinstance(subject, MapVector):
+        return subject.get(key)
     if isinstance(subject, TemporalVector) and (part := component_vector(subject, key)) is not None:
         return part
     values = boxed(subject)

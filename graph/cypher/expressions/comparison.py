@@ -7,8 +7,9 @@ every integer is exact as one (below 2^53): Cypher compares the numbers, not the
 
 from __future__ import annotations
 
+import itertools
 import operator as operators
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import numpy as np
@@ -17,6 +18,7 @@ from neo4j.spatial import Point
 from neo4j.time import Duration
 
 from rayft.graph.cypher.expressions.arithmetic import both_valid
+from rayft.graph.cypher.expressions.basic import repeat
 from rayft.graph.cypher.expressions.texts import (
     for_each_text,
     is_coded,
@@ -33,12 +35,15 @@ from rayft.graph.cypher.runtime.evaluation import (
     paced,
 )
 from rayft.graph.storage.cells.heap_texts import TEXT_TESTS
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
+from rayft.graph.values.nested.list_operations import COPIED_ELEMENTS_MAX, typed_lists
+from rayft.graph.values.nested.structs import StructVector
 from rayft.graph.values.references import Work, boxed
 from rayft.graph.values.semantics import UNORDERED, compare, equals
 from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
 from rayft.graph.values.temporal.vector_fields import cell_operands, order_keys
 from rayft.graph.values.text_vector import TextVector
-from rayft.graph.values.vector import BoolArray, Chunk, Kind, Vector
+from rayft.graph.values.vector import CHUNK_ROWS, BoolArray, Chunk, Kind, Vector
 
 __all__ = [
     "COMPARED_AS_IN_PYTHON",
@@ -47,6 +52,7 @@ __all__ = [
     "CompareNode",
     "StringPredicateNode",
     "compare_vectors",
+    "junction",
 ]
 
 EXACT_FLOAT_INT = 2**53
@@ -162,6 +168,8 @@ def compare_vectors(
         cells = cell_operands(left, right)
         if cells and cells[0].type is cells[1].type is not TemporalType.DURATION:
             return _moments(operator, *cells)
+        if operator in ("=", "<>") and (equal := _nested_equal(left, right, length, context)):
+            return equal if operator == "=" else Vector(Kind.BOOL, ~equal.data, equal.valid)
     elif (a_kind is Kind.INT and b_kind is Kind.FLOAT) or (
         a_kind is Kind.FLOAT and b_kind is Kind.INT
     ):
@@ -175,6 +183,43 @@ def compare_vectors(
         check = context.deadline_check
         return bool_vector([scalar(a, b, Work(check)) for a, b in paced(pairs, context)])
     return bool_vector([scalar(a, b) for a, b in paced(pairs, context)])
+
+
+def junction(truths: Sequence[Vector], *, conjunction: bool) -> Vector:
+    """AND or OR of BOOL vectors, three-valued."""
+    nulls = np.array([truth.null_mask() for truth in truths])
+    decided = ((np.array([truth.data for truth in truths]) != conjunction) & ~nulls).any(axis=0)
+    valid = decided | ~nulls.any(axis=0) if nulls.any() else None
+    return Vector(Kind.BOOL, decided != conjunction, valid)
+
+
+def _nested_equal(left: Vector, right: Vector, length: int, context: Context) -> Vector | None:
+    """``left = right`` by fields or by elements; None if it takes their objects."""
+    if not isinstance(left, NestedVector):
+        left, right = right, left
+    if not isinstance(left, NestedVector) or length < NESTED_ROWS_MIN:
+        return None
+    right = (left.adopted(right) or right) if type(right) is Vector else right
+    left, right = repeat(left, length), repeat(right, length)
+    present = ~(left.null_mask() | right.null_mask())
+    if isinstance(left, StructVector) and left.has_shape_of(right):
+        pairs = zip(left.fields, right.fields, strict=True)
+        fields = [compare_vectors("=", a, b, length, context) for a, b in pairs]
+        return junction(fields, conjunction=True).with_nulls(present)
+    one, other = typed_lists(left), typed_lists(right)
+    if one is None or other is None:
+        return None
+    equal, unknown = one.sizes == other.sizes, np.zeros(length, np.bool_)
+    # Long lists mostly differ early, which only the form for single values makes use of.
+    if one.sizes[equal].sum() > COPIED_ELEMENTS_MAX:
+        return None
+    sides = [side.with_nulls(equal).pieces(itertools.repeat(CHUNK_ROWS)) for side in (one, other)]
+    for (rows, a), (_, b) in zip(*sides, strict=True):
+        context.deadline_check()
+        same = compare_vectors("=", a, b, len(rows), context)
+        nulls = same.null_mask()
+        equal[rows[~same.data & ~nulls]], unknown[rows[nulls]] = False, True
+    return Vector(Kind.BOOL, equal, present & ~(equal & unknown))
 
 
 def _numpy(operator: str, left: Vector, right: Vector, length: int) -> Vector:

@@ -36,7 +36,6 @@ from rayft.graph.cypher.expressions.collections import (
     ListNode,
     MapNode,
     MapProjectionNode,
-    MembershipNode,
     SliceNode,
 )
 from rayft.graph.cypher.expressions.comparison import CompareNode, StringPredicateNode
@@ -45,6 +44,7 @@ from rayft.graph.cypher.expressions.labels import MatchesLabelsNode
 from rayft.graph.cypher.expressions.lambdas import (
     ComprehensionNode,
     OncePerRow,
+    OncePerRun,
     QuantifierNode,
     ReduceNode,
 )
@@ -57,12 +57,19 @@ from rayft.graph.cypher.expressions.logic import (
     XorNode,
     true_rows,
 )
+from rayft.graph.cypher.expressions.membership import MembershipNode
 from rayft.graph.cypher.expressions.regex import RegexNode
 from rayft.graph.cypher.expressions.types import IsNormalizedNode, IsTypedNode
 from rayft.graph.cypher.functions.registry import find_function
 from rayft.graph.cypher.runtime.evaluation import CASE_COLUMN, Compiled, Context, Scope
 from rayft.graph.cypher.syntax.label_logic import dynamic_terms
-from rayft.graph.cypher.syntax.trees import bound_variables, children, is_aggregate, variables_in
+from rayft.graph.cypher.syntax.trees import (
+    bound_variables,
+    children,
+    is_aggregate,
+    variables_in,
+    walk,
+)
 from rayft.graph.errors import CypherSemanticError
 from rayft.graph.values.vector import Kind
 
@@ -95,7 +102,25 @@ def compile_expression(expression: syntax.Expression, scope: Scope) -> Compiled:
     node = compiler(expression, scope)
     if node.constant and not isinstance(node, (LiteralNode, ParameterNode, ConstantFold)):
         return ConstantFold(node)
-    return node
+    is_candidate = isinstance(node, ComprehensionNode | QuantifierNode | ReduceNode) or (
+        isinstance(node, CallNode) and OncePerRun in map(type, node.arguments)
+    )
+    return _once_per_run(node, expression, scope) if is_candidate else node
+
+
+def _once_per_run(node: Compiled, expression: syntax.Expression, scope: Scope) -> Compiled:
+    """Wrap an expression that binds variables, if it reads nothing but them and parameters."""
+    if node.volatile or variables_in(expression):
+        return node
+    parts = list(walk(expression))
+    for part in parts:
+        if isinstance(part, syntax.CaseSubject):
+            return node
+        if isinstance(part, syntax.FunctionCall):
+            function = scope.functions.get(part.name) or find_function(part.name.lower())
+            if function is not None and function.reads_graph:
+                return node
+    return OncePerRun(node, [part.name for part in parts if isinstance(part, syntax.Parameter)])
 
 
 def _literal(expression: syntax.Literal, scope: Scope) -> Compiled:
@@ -334,6 +359,7 @@ def _quantifier(expression: syntax.Quantifier, scope: Scope) -> Compiled:
 
 def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
     inner = scope.child({expression.accumulator: None, expression.variable: None})
+    read = [part.name for part in walk(expression.body) if isinstance(part, syntax.Variable)]
     return ReduceNode(
         expression.accumulator,
         compile_expression(expression.initial, scope),
@@ -341,6 +367,7 @@ def _reduce(expression: syntax.Reduce, scope: Scope) -> Compiled:
         compile_expression(expression.source, scope),
         compile_expression(expression.body, inner),
         _lambda_names(expression),
+        is_linear=read.count(expression.accumulator) == 1,
     )
 
 

@@ -3,40 +3,62 @@
 The lists of a chunk are laid end to end and become the column of the bound variable; the other
 columns that the body uses are repeated to match. So a body is evaluated for the elements of all
 rows at once, in pieces of at most ``PIECE_ROWS``, and nested comprehensions are vectorised as well.
-``reduce`` cannot be: it goes by element position, all rows together. A call in a body that does not
-use the bound variable has one value for all elements of a row, and ``OncePerRow`` computes it once.
+``reduce`` goes by element position, all rows together, unless it only adds numbers up. A call in a
+body that does not use the bound variable has one value for all elements of a row, and
+``OncePerRow`` computes it once.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from itertools import chain, islice
-from typing import Any
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from itertools import repeat
+from typing import Any, cast
 
 import numpy as np
 
+from rayft.graph.cypher.expressions.arithmetic import ArithmeticNode
+from rayft.graph.cypher.expressions.basic import VariableNode
 from rayft.graph.cypher.expressions.logic import as_bools, true_rows
 from rayft.graph.cypher.runtime.evaluation import (
     ROW_COLUMN,
     Compiled,
     Context,
-    bool_vector,
-    large_bytes,
+    large_vector_bytes,
     narrow,
+    one_row,
+    scatter,
+    with_nulls,
 )
-from rayft.graph.values.references import boxed, objects, tighten
-from rayft.graph.values.semantics import as_list
+from rayft.graph.errors import GraphError
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_operations import as_lists, flattened
+from rayft.graph.values.nested.list_tables import FlatLists
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import StructVector
+from rayft.graph.values.references import (
+    boxed,
+    concat_values,
+    has_references,
+    objects,
+    tightened,
+)
 from rayft.graph.values.sizes import own_bytes
+from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import CHUNK_ROWS, Chunk, IntArray, Kind, Vector
 
-__all__ = ["ComprehensionNode", "OncePerRow", "QuantifierNode", "ReduceNode", "quantify"]
+__all__ = [
+    "ComprehensionNode",
+    "OncePerRow",
+    "OncePerRun",
+    "QuantifierNode",
+    "ReduceNode",
+    "quantify",
+]
 
 PIECE_ROWS = CHUNK_ROWS
-
-
-def _lists(vector: Vector) -> list[Sequence[Any] | None]:
-    """The lists to go through. A value that is no list is the only element of one."""
-    return [None if value is None else as_list(value) for value in boxed(vector)]
+# Sums of integers whose magnitudes add up to less than this cannot overflow on the way.
+_SAFE_SUM = 2.0**62
 
 
 def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, Vector]:
@@ -45,26 +67,66 @@ def _used_columns(chunk: Chunk, names: frozenset[str], bound: str) -> dict[str, 
     }
 
 
+def _lists(source: Compiled, chunk: Chunk, context: Context) -> ListVector:
+    """The lists to go through. A value that is no list is the only element of one."""
+    values = source.operand(chunk, context)
+    if len(values) == chunk.length:
+        return as_lists(values)
+    return flattened(as_lists(values)).take(np.zeros(chunk.length, np.int64))
+
+
 def _pieces(
-    chunk: Chunk,
-    lists: list[Sequence[Any] | None],
-    names: frozenset[str],
-    bound: str,
-    context: Context,
-) -> Iterator[tuple[IntArray, list[Any], Chunk]]:
-    """(row of each element, elements, chunk with the bound variable) in pieces."""
+    chunk: Chunk, lists: ListVector, names: frozenset[str], bound: str, context: Context
+) -> Iterator[tuple[IntArray, Chunk]]:
+    """The row of each element, and a chunk with the bound variable, in pieces."""
     used = _used_columns(chunk, names, bound)
-    ends = np.cumsum([0 if items is None else len(items) for items in lists], dtype=np.int64)
-    elements = chain.from_iterable(filter(None, lists))
-    for start in range(0, int(ends[-1]) if lists else 0, PIECE_ROWS):
-        if start:
+    for number, (rows, elements) in enumerate(lists.pieces(repeat(PIECE_ROWS))):
+        if number:
             context.deadline_check()
-        piece = list(islice(elements, PIECE_ROWS))
-        piece_rows = ends.searchsorted(np.arange(start, start + len(piece)), side="right")
-        columns = {name: vector.take(piece_rows) for name, vector in used.items()}
-        columns[bound] = tighten(piece)
-        columns[ROW_COLUMN] = Vector(Kind.INT, piece_rows)
-        yield piece_rows, piece, Chunk(columns, len(piece))
+        columns = {name: vector.take(rows) for name, vector in used.items()}
+        columns[bound], columns[ROW_COLUMN] = elements, Vector(Kind.INT, rows)
+        yield rows, Chunk(columns, len(rows))
+
+
+def _made_bytes(vector: Vector) -> int:
+    """Estimate the memory that a vector takes beside the values that it was computed of."""
+    if isinstance(vector, StructVector):
+        return sum(map(_made_bytes, vector.fields))
+    if isinstance(vector, ListVector) and isinstance(table := vector.table, FlatLists):
+        is_own = len(table.sizes) == len(vector)
+        return 32 * len(vector) + (_made_bytes(table.elements) if is_own else 0)
+    if isinstance(vector, TemporalVector):
+        return vector.cells.nbytes
+    return 8 * len(vector) if vector.typed or type(vector) is not Vector else own_bytes(vector.data)
+
+
+class OncePerRun(Compiled):
+    """Evaluates an expression that binds all its variables itself for one row, and keeps the value.
+
+    The value is not kept if the ``parameters`` hold entities, which the statement may change.
+    """
+
+    __slots__ = ("inner", "parameters")
+
+    def __init__(self, inner: Compiled, parameters: Iterable[str]) -> None:
+        super().__init__(inner)
+        self.inner = inner
+        self.parameters = frozenset(parameters)
+
+    def evaluate(self, chunk: Chunk, context: Context) -> Vector:
+        if not chunk.length:
+            return Vector.nulls(Kind.OBJECT, 0)
+        value: Vector | None
+        value, is_lasting = context.cache.get(self, (None, None))
+        if value is not None and is_lasting is None:
+            is_lasting = False
+            with suppress(GraphError):  # they are too large to go through
+                given = [context.parameters.get(name) for name in self.parameters]
+                is_lasting = not has_references(given, context.deadline_check)
+        if value is None or not is_lasting:
+            value = self.inner.evaluate(one_row(), context)
+        context.cache[self] = value, is_lasting
+        return value if chunk.length == 1 else value.take(np.zeros(chunk.length, np.int64))
 
 
 class OncePerRow(Compiled):
@@ -111,37 +173,29 @@ class ComprehensionNode(Compiled):
         self.names = names
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        lists = _lists(self.source.evaluate(chunk, context))
-        results: list[Any] = []
+        lists = _lists(self.source, chunk, context)
+        results: list[Vector] = []
         counts, made_bytes = np.zeros(len(lists), dtype=np.int64), 0
-        for rows, elements, piece in _pieces(chunk, lists, self.names, self.variable, context):
+        for rows, piece in _pieces(chunk, lists, self.names, self.variable, context):
             if self.predicate is not None:
-                keep = true_rows(self.predicate.evaluate(piece, context))
-                kept = int(keep.sum())
-                if not kept:
+                kept = true_rows(self.predicate.evaluate(piece, context)).nonzero()[0]
+                if not len(kept):
                     continue
-                if kept < piece.length:
-                    rows = rows[keep]
-                    if self.projection is not None:
-                        piece = piece.take(keep, kept)
-                    else:
-                        elements = [e for e, k in zip(elements, keep.tolist(), strict=True) if k]
-            if self.projection is not None:
-                elements = boxed(self.projection.evaluate(piece, context))
-            made_bytes += own_bytes(elements)
+                if len(kept) < piece.length:
+                    rows, piece = rows.take(kept), piece.take(kept, len(kept))
+            if self.projection is None:
+                results.append(piece.columns[self.variable])
+            else:
+                results.append(self.projection.evaluate(piece, context))
+            made_bytes += _made_bytes(results[-1])
             context.budget.expect(made_bytes)
-            results.extend(elements)
-            counts += np.bincount(rows, minlength=len(lists))
-        if len(results) > CHUNK_ROWS:
-            context.budget.lend(8 * len(results))
-        ends = np.cumsum(counts).tolist()
-        starts = [0, *ends[:-1]]
-        return objects(
-            [
-                None if items is None else results[start:end]
-                for items, start, end in zip(lists, starts, ends, strict=True)
-            ]
-        )
+            np.add.at(counts, rows, 1)
+        elements = concat_values(results)
+        if len(elements) > CHUNK_ROWS:
+            context.budget.lend(8 * len(elements))
+        elif len(lists) == 1 and lists.present is None and len(elements) < NESTED_ROWS_MIN:
+            return objects([boxed(elements)])
+        return ListVector.of_elements(counts, elements, lists.present, context.deadline_check)
 
 
 class QuantifierNode(Compiled):
@@ -166,24 +220,18 @@ class QuantifierNode(Compiled):
         self.names = names
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        lists = _lists(self.source.evaluate(chunk, context))
-        length = len(lists)
-        trues = np.zeros(length, dtype=np.int64)
-        nulls = np.zeros(length, dtype=np.int64)
-        falses = np.zeros(length, dtype=np.int64)
-        for rows, _, piece in _pieces(chunk, lists, self.names, self.variable, context):
+        lists, name = _lists(self.source, chunk, context), self.quantifier
+        trues, nulls = np.zeros((2, len(lists)), dtype=np.int64)
+        for rows, piece in _pieces(chunk, lists, self.names, self.variable, context):
             true, valid = as_bools(self.predicate.evaluate(piece, context))
-            trues += np.bincount(rows[true], minlength=length)
-            if valid is None:
-                falses += np.bincount(rows[~true], minlength=length)
-            else:
-                falses += np.bincount(rows[valid & ~true], minlength=length)
-                nulls += np.bincount(rows[~valid], minlength=length)
-        counts = zip(lists, trues.tolist(), falses.tolist(), nulls.tolist(), strict=True)
-        name = self.quantifier
-        return bool_vector(
-            [None if items is None else quantify(name, t, f, n) for items, t, f, n in counts]
-        )
+            np.add.at(trues, rows[true], 1)
+            if valid is not None:
+                np.add.at(nulls, rows[~valid], 1)
+        # Nulls do not matter where other elements have decided, as in ``quantify``.
+        decided = trues + nulls < lists.sizes if name == "all" else trues > (name == "single")
+        found = trues == 1 if name == "single" else decided == (name == "any")
+        known = decided | (nulls == 0) if nulls.any() else None
+        return with_nulls(Vector(Kind.BOOL, found, known), lists.present)
 
 
 def quantify(quantifier: str, trues: int, falses: int, nulls: int) -> bool | None:
@@ -200,9 +248,12 @@ def quantify(quantifier: str, trues: int, falses: int, nulls: int) -> bool | Non
 
 
 class ReduceNode(Compiled):
-    """``reduce(accumulator = initial, variable IN source | body)``."""
+    """``reduce(accumulator = initial, variable IN source | body)``.
 
-    __slots__ = ("accumulator", "body", "initial", "names", "source", "variable")
+    ``terms`` has the signs and the other operands of a body such as ``accumulator + a - b``.
+    """
+
+    __slots__ = ("accumulator", "body", "initial", "names", "source", "terms", "variable")
 
     def __init__(
         self,
@@ -212,8 +263,11 @@ class ReduceNode(Compiled):
         source: Compiled,
         body: Compiled,
         names: frozenset[str],
+        is_linear: bool = False,
     ) -> None:
+        """``is_linear`` says that the body reads the accumulator only once."""
         super().__init__(initial, source, body)
+        self.terms = _terms(body, accumulator) if is_linear and not body.volatile else None
         self.constant = False
         self.accumulator = accumulator
         self.initial = initial
@@ -223,36 +277,85 @@ class ReduceNode(Compiled):
         self.names = names
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
-        budget = context.budget
-        lists = _lists(self.source.evaluate(chunk, context))
-        begun = budget.lent_bytes
-        totals = boxed(self.initial.evaluate(chunk, context))
+        lists = _lists(self.source, chunk, context)
+        begun = context.budget.lent_bytes
+        totals = with_nulls(self.initial.evaluate(chunk, context), lists.present)
+        is_long = lists.sizes.max(initial=0) > 4
+        if is_long and (sums := self._summed(chunk, lists, totals, context)) is not None:
+            return sums
         used = _used_columns(chunk, self.names, self.variable)
-        used.pop(self.accumulator, None)
-        totals = [None if items is None else t for items, t in zip(lists, totals, strict=True)]
-        rows = [row for row, items in enumerate(lists) if items]
-        part, position = used, 0
-        whole = len(rows) == chunk.length
-        while rows:
-            if not whole:
-                index = np.array(rows, dtype=np.int64)
-                part = {name: vector.take(index) for name, vector in used.items()}
-                whole = True
-            step = Chunk(dict(part), len(rows))
-            step.columns[self.variable] = tighten([lists[row][position] for row in rows])  # type: ignore[index]
-            step.columns[self.accumulator] = tighten([totals[row] for row in rows])
-            gone = 0
-            for row, total in zip(rows, boxed(self.body.evaluate(step, context)), strict=True):
-                if totals[row] is not total:
-                    gone += large_bytes(totals[row])
-                totals[row] = total
-            if gone:
-                budget.spent(min(gone, budget.lent_bytes - begun))
-            position += 1
-            left = [row for row in rows if len(lists[row]) > position]  # type: ignore[arg-type]
-            whole = len(left) == len(rows)
-            rows = left
-            if position % 64 == 0 or len(rows) > 64 or gone:
-                context.deadline_check()
-                budget.expect(own_bytes(totals) - (budget.lent_bytes - begun))
-        return tighten(totals)
+        rows, position = np.arange(chunk.length), 0
+        done: list[tuple[IntArray, Vector]] = []
+        while len(rows):
+            left = lists.sizes.take(rows) - position
+            if not left.all():
+                ended, going = np.flatnonzero(left == 0), np.flatnonzero(left)
+                done.append((rows.take(ended), totals.take(ended)))
+                rows, totals = rows.take(going), totals.take(going)
+                used = {name: vector.take(going) for name, vector in used.items()}
+                continue
+            count, steps = len(rows), min(int(left.min()), PIECE_ROWS // len(rows) or 1)
+            numbers = lists.numbers.take(rows)
+            block = lists.table.read(numbers, np.full(count, position), np.full(count, steps))
+            for place in range(steps):
+                elements = block.take(cast(Any, slice(place, None, steps)))
+                columns = {**used, self.variable: tightened(elements), self.accumulator: totals}
+                position += 1
+                totals = self._step(Chunk(columns, count), position, begun, context)
+        return done[0][1] if len(done) == 1 else scatter(done, chunk.length)
+
+    def _step(self, step: Chunk, position: int, begun: int, context: Context) -> Vector:
+        """The next totals. What was lent for the old ones, since ``begun``, is given back."""
+        budget = context.budget
+        lent = budget.lent_bytes
+        totals = tightened(self.body.evaluate(step, context))
+        if has_grown := budget.lent_bytes > lent:
+            gone = large_vector_bytes(step.columns[self.accumulator])
+            budget.spent(max(min(gone, budget.lent_bytes - begun - large_vector_bytes(totals)), 0))
+        if position % 64 == 0 or step.length > 64 or has_grown:
+            context.deadline_check()
+            budget.expect(_made_bytes(totals) - (budget.lent_bytes - begun))
+        return totals
+
+    def _summed(
+        self, chunk: Chunk, lists: ListVector, initial: Vector, context: Context
+    ) -> Vector | None:
+        """Add up the terms of all elements in order; None unless they are numbers of one type."""
+        if not self.terms or initial.kind not in (Kind.INT, Kind.FLOAT):
+            return None
+        sums, valid = None, ~initial.null_mask()
+        bound = float(np.abs(initial.data * 1.0).max())
+        for rows, piece in _pieces(chunk, lists, self.names, self.variable, context):
+            terms = [term.evaluate(piece, context) for _, term in self.terms]
+            kind = terms[0].kind
+            if kind not in (Kind.INT, Kind.FLOAT) or any(term.kind is not kind for term in terms):
+                return None
+            kind = max(kind, initial.kind)
+            sums = sums or Vector.of(kind, initial.data.copy())
+            added = Vector.of(kind, np.stack([term.data for term in terms], axis=1)).data
+            with np.errstate(all="ignore"):
+                bound += np.abs(added * 1.0).sum() if kind is Kind.INT else 0
+                if kind is not sums.kind or (kind is Kind.INT and bound > _SAFE_SUM):
+                    return None
+                added *= [sign for sign, _ in self.terms]
+                np.add.at(sums.data, rows.repeat(len(terms)), added.ravel())
+            for term in terms:
+                valid[rows[term.null_mask()]] = False
+        assert sums is not None, "some list has elements"
+        sums = sums if valid.all() else sums.with_nulls(valid)
+        if sums.kind is initial.kind or lists.sizes.all():
+            return sums
+        empty, filled = np.flatnonzero(lists.sizes == 0), np.flatnonzero(lists.sizes)
+        return scatter([(empty, initial.take(empty)), (filled, sums.take(filled))], chunk.length)
+
+
+def _terms(body: Compiled, accumulator: str) -> list[tuple[int, Compiled]] | None:
+    """What a body adds to the accumulator, with the signs; None if it does anything else."""
+    if isinstance(body, VariableNode) and body.name == accumulator:
+        return []
+    if not isinstance(body, ArithmeticNode) or body.operator not in ("+", "-"):
+        return None
+    if (before := _terms(body.left, accumulator)) is not None:
+        return [*before, (1 if body.operator == "+" else -1, body.right)]
+    before = _terms(body.right, accumulator) if body.operator == "+" else None
+    return None if before is None else [*before, (1, body.left)]

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from itertools import pairwise
+from itertools import chain
 from typing import Any
 
 import numpy as np
@@ -15,11 +15,17 @@ from rayft.graph.cypher.functions.definition import (
     VectorImplementation,
     wrong_type,
 )
+from rayft.graph.cypher.functions.list_columns import path_field
 from rayft.graph.cypher.functions.scalar import size, sizes
-from rayft.graph.cypher.runtime.evaluation import Context, counted
+from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_operations import lists_by_group
+from rayft.graph.values.nested.list_tables import FlatLists
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
+from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextList, distinct_codes
 from rayft.graph.values.values import DeletedRelationship
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
@@ -122,8 +128,14 @@ def _labels(context: Context, arguments: Sequence[Vector], length: int) -> Vecto
     numbers, sets = context.root.label_sets(vector.data)
     if context.check_deleted and () in sets:
         return None
-    lists = Vector.objects([list(names) for names in sets])
-    return lists.take(numbers)
+    if length < NESTED_ROWS_MIN:
+        return Vector.objects([list(names) for names in sets]).take(numbers)
+    counts = np.fromiter(map(len, sets), np.int64, len(sets))
+    return ListVector(numbers, FlatLists(counts, _coded(list(chain.from_iterable(sets)))))
+
+
+def _coded(names: Sequence[str]) -> Vector:
+    return TextList().add(Vector.objects(names, Kind.STRING))
 
 
 @FAMILY.add("labels", 1, needs_context=True, vector=_labels)
@@ -148,6 +160,8 @@ def _types(context: Context, arguments: Sequence[Vector], length: int) -> Vector
         known = root.type_names.names
         if len(known) > len(types):
             return Vector.objects([known[number] for number in types.tolist()], Kind.STRING)
+        if length >= CODED_ROWS_MIN:
+            return _coded(tuple(known)).take(types)
         return Vector.objects(tuple(known), Kind.STRING).take(types)
     names = type_names(vector.data, context)
     if vector.valid is not None:
@@ -195,16 +209,16 @@ def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
     vector = arguments[0]
     if not _are_many_entities(vector, length):
         return None
-    ids, places = np.unique(vector.data, return_inverse=True)
+    ids, places = distinct_codes(vector.data)
     held = dict(context.root.keys_held(ids, of_nodes=vector.kind is Kind.NODE))
     rows = np.concatenate([ids[:0], *held.values()])
-    order = rows.astype(np.min_scalar_type(len(ids))).argsort(kind="stable")
-    names = np.array(list(held), object).repeat(list(map(len, held.values())))[order].tolist()
-    ends = np.bincount(rows, minlength=len(ids)).cumsum().tolist()
-    lists = [names[start:stop] for start, stop in pairwise([0, *ends])]
-    if context.check_deleted and not all(lists):
+    counts = np.fromiter(map(len, held.values()), np.int64, len(held))
+    names = _coded(list(held)).take(np.arange(len(held)).repeat(counts))
+    lists = lists_by_group([(rows, names)], len(ids))
+    if context.check_deleted and not lists.sizes.all():
         return None
-    return Vector.objects(counted(lists, context)).take(places)
+    counted_lists(lists, context)
+    return lists.take(places)
 
 
 @FAMILY.add("keys", 1, needs_context=True, vector=_keys)
@@ -290,14 +304,14 @@ def end_node(context: Context, value: Any) -> NodeRef | Node:
     return _end_of(context, value, 1, "endNode")
 
 
-@FAMILY.add("nodes", 1)
+@FAMILY.add("nodes", 1, vector=path_field(0))
 def path_nodes(value: Any) -> list[NodeRef]:
     if not isinstance(value, PathRef):
         raise wrong_type("nodes", "a Path", value)
     return [NodeRef(id) for id in value.nodes]
 
 
-@FAMILY.add("relationships rels", 1)
+@FAMILY.add("relationships rels", 1, vector=path_field(1))
 def path_relationships(value: Any) -> list[Any]:
     if not isinstance(value, PathRef):
         raise wrong_type("relationships", "a Path", value)

@@ -15,6 +15,7 @@ from rayft.graph.cypher.functions.definition import (
 from rayft.graph.cypher.functions.demands import (
     walks,
 )
+from rayft.graph.cypher.functions.list_columns import element_at, ranges, tails
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
@@ -66,24 +67,24 @@ uniformSample(list :: LIST<ANY>, size :: INTEGER) :: LIST<ANY>
 _BYTES_PER_ELEMENT = 40  # a pointer and an int object
 
 
-@FAMILY.add("head", 1)
+@FAMILY.add("head", 1, vector=element_at(0))
 def head(value: Any) -> Any:
     items = expect_list("head", value)
     return items[0] if items else None
 
 
-@FAMILY.add("last", 1)
+@FAMILY.add("last", 1, vector=element_at(-1))
 def last(value: Any) -> Any:
     items = expect_list("last", value)
     return items[-1] if items else None
 
 
-@FAMILY.add("tail", 1)
+@FAMILY.add("tail", 1, vector=tails)
 def tail(value: Any) -> list[Any]:
     return list(expect_list("tail", value)[1:])
 
 
-@FAMILY.add("range", 2, 3, needs_context=True)
+@FAMILY.add("range", 2, 3, needs_context=True, vector=ranges)
 def integer_range(context: Context, start: Any, end: Any, step: Any = 1) -> list[int]:
     """Both ends included; Floats without their fractions. A step of 0 and arguments that are no
     numbers are argument errors (openCypher TCK, List11)."""

@@ -16,6 +16,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_whole,
     wrong_type,
 )
+from rayft.graph.cypher.functions.list_columns import reversed_lists, splits
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, counted
 from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
 from rayft.graph.errors import too_large
@@ -207,7 +208,7 @@ def regex_replace(context: Context, value: Any, pattern: Any, replacement: Any) 
     return "".join(parts)
 
 
-@FAMILY.add("reverse", 1)
+@FAMILY.add("reverse", 1, vector=reversed_lists)
 def reverse(value: Any) -> Any:
     if isinstance(value, str):
         return value[::-1]
@@ -216,7 +217,7 @@ def reverse(value: Any) -> Any:
     raise wrong_type("reverse", "a String or List", value)
 
 
-@FAMILY.add("split", 2)
+@FAMILY.add("split", 2, vector=splits)
 def split(value: Any, delimiter: Any) -> list[str] | None:
     """Parts between delimiters; an empty delimiter gives the characters. Several delimiters may
     be given as a list."""

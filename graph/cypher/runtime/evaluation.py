@@ -29,6 +29,7 @@ from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import boxed, concat_values, tighten, tightened
 from rayft.graph.values.sizes import own_bytes
 from rayft.graph.values.temporal.values import Moment
@@ -50,9 +51,11 @@ __all__ = [
     "Scope",
     "bool_vector",
     "counted",
+    "counted_lists",
     "dead_entity",
     "in_pieces",
     "large_bytes",
+    "large_vector_bytes",
     "missing_parameter",
     "narrow",
     "one_row",
@@ -321,6 +324,24 @@ def large_bytes(value: Any) -> int:
     if (cls is str or cls is list) and len(value) > LARGE_VALUE:
         return len(value) if cls is str else 8 * len(value)
     return 0
+
+
+def large_vector_bytes(vector: Vector) -> int:
+    """The sum of ``large_bytes`` over a vector, for which no list is made."""
+    if isinstance(vector, ListVector):
+        return 8 * int(vector.sizes[vector.sizes > LARGE_VALUE].sum())
+    if vector.typed or type(vector) is not Vector:
+        return 0
+    return sum(map(large_bytes, vector.data.tolist()))
+
+
+def counted_lists(lists: ListVector | None, context: Context) -> ListVector | None:
+    """Count a column of lists that an operation has made, as ``counted`` would count them."""
+    if lists is not None:
+        context.deadline_check()
+        context.budget.expect(8 * int(lists.table.sizes.sum()))
+        context.budget.lend(large_vector_bytes(lists))
+    return lists
 
 
 def counted(values: Iterable[Any], context: Context) -> list[Any]:

@@ -16,11 +16,13 @@ from rayft.graph.values.nested.lists import ListVector, object_lists
 from rayft.graph.values.nested.structs import TupleVector
 from rayft.graph.values.references import concat_values, objects
 from rayft.graph.values.semantics import as_list
+from rayft.graph.values.temporal.vector import as_cells
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
     "COPIED_ELEMENTS_MAX",
     "as_lists",
+    "flattened",
     "joined",
     "lists_by_group",
     "singletons",
@@ -57,12 +59,18 @@ def as_lists(vector: Vector) -> ListVector:
         values, numbers = distinct_objects(vector.data)
         table = ObjectLists(objects(list(map(as_list, values.tolist()))).data)
         lists = ListVector(numbers, table, ~vector.null_mask())
+    return flattened(lists) if 2 * len(lists.table.sizes) <= len(lists) else lists
+
+
+def flattened(lists: ListVector) -> ListVector:
+    """Convert the elements of lists of objects once, so that the rows that share them need not."""
     sizes = lists.table.sizes
-    if 2 * len(sizes) > len(lists) or sizes.sum() > COPIED_ELEMENTS_MAX:
+    if sizes.sum() > COPIED_ELEMENTS_MAX:
         return lists
-    # Rows share the lists, so each element is converted once here, and not once for each row.
     elements = ListVector(np.arange(len(sizes)), lists.table).elements()
-    return ListVector(lists.numbers, FlatLists(sizes, elements), lists.present)
+    return ListVector(
+        lists.numbers, FlatLists(sizes, as_cells(elements) or elements), lists.present
+    )
 
 
 def lists_by_group(

@@ -11,11 +11,14 @@ import pytest
 from engine_support import Graph
 
 from rayft.graph.cypher.codegen import ALWAYS
+from rayft.graph.cypher.expressions.lambdas import ComprehensionNode
 from rayft.graph.cypher.functions import aggregates_lists
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.values.arrays import stable_order
+from rayft.graph.values.nested.base import NestedVector
 from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.temporal.vector import TemporalVector
 from rayft.graph.values.vector import Kind, Vector
 
 pytestmark = pytest.mark.usefixtures("operators_only")
@@ -65,7 +68,7 @@ def check(text):
 
 # Each source binds a node n, a value v, and a value x that may be in it.
 def computed(value, element):
-    return f"MATCH (n:N) WITH n, coalesce({value}, n.none) AS v, {element} AS x"
+    return f"MATCH (n:N) WITH n, coalesce({value}, n.none) AS v, coalesce({element}, n.none) AS x"
 
 
 def collected(element, groups):
@@ -80,7 +83,7 @@ def walked(value, element):
     return (
         f"MATCH p = (n:N)-[q]->(o)-[r*0..1]-() WHERE n.i < 60"
         f" WITH n, coalesce({value}, n.none) AS v,"
-        f" {element} AS x ORDER BY id(q), id(r[0])"
+        f" coalesce({element}, n.none) AS x ORDER BY id(q), id(r[0])"
     )
 
 
@@ -158,3 +161,55 @@ def test_the_radix_sort_is_stable(seed):
 def test_a_few_rows_do_not_keep_the_elements_of_their_chunk():
     lists = ListVector.of_elements(np.full(1_000, 2), Vector.of(Kind.INT, range(2_000)))
     assert lists.take(np.array([7])).table.elements.to_list() == [14, 15]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "WITH n.i % 2 AS g, collect({n: n, at: n.d}) AS l UNWIND l AS m RETURN max(m.at).year",
+        "WITH collect(n.d) AS l UNWIND range(1, 70) AS k RETURN count(l[k - 1] < l[k])",
+        "WITH collect(n) AS l UNWIND l + tail(l) AS n RETURN count(n IN l[..50]), count(n IN l)",
+        "RETURN count(DISTINCT [n.k, n.s, n.d]), count(DISTINCT {a: labels(n), b: keys(n)})",
+        "WITH n ORDER BY [n.s, n.d], split(n.s, ' ') SKIP 5 RETURN sum(n.i)",
+        "RETURN count([n.i, n.i % 7] IN [i IN range(0, 50) | [i, i]]), count([n.k] = [1])",
+        "RETURN sum(reduce(t = 1, x IN [y IN range(0, n.i) WHERE y > 3] | t * x % 11))",
+        "MATCH p = (n)-[*2]-() RETURN count(any(x IN nodes(p) WHERE x.d > n.d))",
+        "WHERE datetime('2020-02-01') <= n.d < datetime('2021-01-01') RETURN count(*)",
+        "RETURN max(CASE WHEN n.k > 0 THEN n.d ELSE datetime('2020-02-01') END).year",
+        "RETURN max(datetime(toString(2000 + n.i) + '-01-01T10:00')).year",
+    ],
+)
+def test_no_object_is_made(text):
+    text = f"MATCH (n:N) {text}"
+    expected = answer(text, 1)
+    with patch.object(NestedVector, "data", None), patch.object(TemporalVector, "data", None):
+        assert [repr(graph().run(text))] == expected
+
+
+@pytest.mark.parametrize("body", ["[t, t]", "{a: t, b: t}", "[y IN [1] | t]"])
+def test_deep_values_keep_their_limit(body):
+    text = f"UNWIND range(1, 32) AS i RETURN reduce(t = i, x IN range(1, 210) | {body})"
+    with pytest.raises(GraphError, match="nests more than"):
+        Graph().run(text)
+
+
+def test_a_comprehension_of_constants_is_computed_once():
+    text = "MATCH (n:N) WHERE n.i + 0 IN [i IN range(0, 9) | 2 * i] RETURN count(*)"
+    with patch.object(
+        ComprehensionNode, "evaluate", autospec=True, side_effect=ComprehensionNode.evaluate
+    ) as run:
+        assert graph().fork(CHUNK).value(text) == 10
+    assert [call.args[1].length for call in run.call_args_list] == [1]
+
+
+def test_a_comprehension_of_entities_in_a_parameter_sees_earlier_writes():
+    inner = (
+        "UNWIND $l AS n CALL (n) { SET n.k = size([m IN $l WHERE m.k >= 0])"
+        " WITH n MATCH (o {k: 7}) SET o.j = 1 } RETURN 1 AS x"
+    )
+    three = Graph("CREATE (), (), ()")
+    three.run(
+        "MATCH (n) WITH collect(n) AS l CALL apoc.cypher.doIt($q, {l: l}) YIELD value RETURN 1",
+        q=inner,
+    )
+    assert three.column("MATCH (n) RETURN n.k") == [0, 1, 2]

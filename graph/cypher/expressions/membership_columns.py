@@ -1,0 +1,164 @@
+"""``value IN list`` for whole columns.
+
+Short lists, and lists that few rows share, are compared with their row's value element by element.
+Others are hashed once: pairs of a list's number and an element are grouped, and a value is a member
+if its pair has the group of an element. Equality and equivalence agree but for null and NaN, so
+lists and maps that hold these are left to the form for single values.
+"""
+
+from __future__ import annotations
+
+import itertools
+from operator import is_
+
+import numpy as np
+
+from rayft.graph.cypher.expressions.basic import repeat
+from rayft.graph.cypher.expressions.comparison import compare_vectors, junction
+from rayft.graph.cypher.expressions.logic import as_bools
+from rayft.graph.cypher.functions.aggregates_state import grown
+from rayft.graph.cypher.runtime.evaluation import Compiled, Context, with_nulls
+from rayft.graph.cypher.runtime.grouping import Grouper
+from rayft.graph.values.arrays import distinct_objects
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_operations import as_lists, flattened
+from rayft.graph.values.nested.list_tables import ListTable
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import StructVector, TupleVector
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.text_vector import distinct_codes
+from rayft.graph.values.vector import CHUNK_ROWS, IntArray, Kind, Vector
+
+__all__ = ["members_by_columns"]
+
+# So many elements are compared with a value in the time that it is looked up.
+_COMPARED_PER_ROW = 6
+# What a pair takes in the tables of an index.
+_PAIR_BYTES = 40
+# An index is made anew once it has so many pairs that were only asked for, and more than members.
+_STRANGERS_MAX = 1 << 17
+
+
+def members_by_columns(
+    node: Compiled, left: Vector, right: Vector, length: int, context: Context
+) -> Vector | None:
+    """``left IN right``, either of which may be a constant; None if it takes their objects."""
+    if not length or (type(left) is Vector and left.kind is Kind.OBJECT):
+        return None
+    if length < NESTED_ROWS_MIN and not isinstance(right, ListVector):
+        return None
+    if isinstance(right, TupleVector) and len(right) == length:
+        fields = [compare_vectors("=", left, field, length, context) for field in right.fields]
+        return with_nulls(junction(fields, conjunction=False), right.present)
+    lists = _lists(node, right, length, context)
+    total, index = int(lists.sizes.sum()), context.cache.get((node, _Index))
+    if total <= _COMPARED_PER_ROW * length:
+        return _compared(left, lists, context)
+    if index is None or index.table is not lists.table or index.is_full:
+        index = context.cache[node, _Index] = _Index(lists.table)
+    index.credit -= total
+    if index.credit >= 0:
+        return _compared(left, lists, context)
+    return index.find(repeat(left, length), lists, context)
+
+
+def _lists(node: Compiled, right: Vector, length: int, context: Context) -> ListVector:
+    """The lists of all rows. Objects that the last chunk had as well keep their table."""
+    if type(right) is not Vector or right.kind is not Kind.OBJECT:
+        return as_lists(repeat(right, length))
+    values, places = distinct_objects(right.data)
+    before, lists = context.cache.get((node, _lists), ((), None))
+    if len(before) != len(values) or not all(map(is_, before, values)):
+        lists = as_lists(Vector(Kind.OBJECT, values))
+        lists = flattened(lists) if 2 * len(values) <= length else lists
+        context.cache[node, _lists] = values, lists
+    return as_lists(repeat(lists.take(places), length))
+
+
+def _compared(left: Vector, lists: ListVector, context: Context) -> Vector:
+    found, unknown = np.zeros(len(lists), np.bool_), lists.null_mask()
+    for rows, elements in lists.pieces(itertools.repeat(4 * CHUNK_ROWS)):
+        context.deadline_check()
+        values = left if len(left) == 1 else left.take(rows)
+        equal, valid = as_bools(compare_vectors("=", values, elements, len(rows), context))
+        found[rows[equal]] = True
+        if valid is not None:
+            unknown[rows[~valid]] = True
+    return Vector(Kind.BOOL, found, found | ~unknown if unknown.any() else None)
+
+
+class _Index:
+    """The elements of those lists of a table that rows have asked for."""
+
+    __slots__ = (
+        "_grouper",
+        "_has_null",
+        "_is_entered",
+        "_is_member",
+        "_is_usable",
+        "_members",
+        "credit",
+        "table",
+    )
+
+    def __init__(self, table: ListTable) -> None:
+        self.table, self._grouper = table, Grouper(2, keeps_keys=False)
+        self._is_entered, self._has_null = np.zeros((2, len(table.sizes)), np.bool_)  # by list
+        self._is_member = np.zeros(0, np.bool_)  # by group
+        self._is_usable = True
+        self._members = 0
+        # So many elements are compared before any is entered, which takes longer.
+        self.credit = 2 * int(table.sizes.sum())
+
+    @property
+    def is_full(self) -> bool:
+        return self._grouper.group_count > 2 * self._members + _STRANGERS_MAX
+
+    def find(self, values: Vector, lists: ListVector, context: Context) -> Vector | None:
+        if not self._is_usable or not _is_hashable(values):
+            return None
+        missing = lists.numbers[~self._is_entered.take(lists.numbers)]
+        if len(missing) and not self._enter(distinct_codes(missing)[0], values, context):
+            self._is_usable = False
+            return None
+        groups, nulls = self._groups(lists.numbers, values), values.null_mask()
+        found = self._is_member.take(groups) & ~nulls
+        if values.kind is Kind.FLOAT:
+            found &= ~np.isnan(values.data)
+        unknown = (nulls & (lists.sizes > 0)) | (self._has_null.take(lists.numbers) & ~found)
+        unknown |= lists.null_mask()
+        return Vector(Kind.BOOL, found, ~unknown if unknown.any() else None)
+
+    def _enter(self, numbers: IntArray, model: Vector, context: Context) -> bool:
+        """Enter the elements of some lists; False if they cannot be hashed."""
+        for rows, elements in ListVector(numbers, self.table).pieces(itertools.repeat(CHUNK_ROWS)):
+            context.deadline_check()
+            self._members += len(rows)
+            context.budget.expect(_PAIR_BYTES * self._members)
+            if type(elements) is Vector and elements.kind is Kind.OBJECT:
+                elements = model.adopted(elements) or elements
+            if not _is_hashable(elements):
+                return False
+            owners = numbers.take(rows)
+            groups = self._groups(owners, elements)
+            self._is_member[groups] = self._has_null[owners[elements.null_mask()]] = True
+        self._is_entered[numbers] = True
+        return True
+
+    def _groups(self, numbers: IntArray, values: Vector) -> IntArray:
+        groups, count = self._grouper.assign([Vector(Kind.INT, numbers), values], len(numbers))
+        self._is_member = grown(self._is_member, count)
+        return groups
+
+
+def _is_hashable(vector: Vector) -> bool:
+    """Whether it is known without objects that no value has a null or NaN within it."""
+    if not isinstance(vector, StructVector):
+        return vector.kind is not Kind.OBJECT or isinstance(vector, TemporalVector)
+    fields = vector.fields if vector.present is None else vector.take(vector.present).fields
+    return all(
+        _is_hashable(field)
+        and not field.null_mask().any()
+        and not (field.kind is Kind.FLOAT and np.isnan(field.data).any())
+        for field in fields
+    )

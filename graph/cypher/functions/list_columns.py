@@ -1,0 +1,105 @@
+"""The forms for whole columns of the functions that take or make lists (``values/nested/``).
+
+Each gives None for wrong arguments and for too many elements, which go row by row.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections.abc import Sequence
+from itertools import chain
+
+import numpy as np
+
+from rayft.graph.cypher.expressions.basic import repeat
+from rayft.graph.cypher.functions.definition import VectorImplementation
+from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
+from rayft.graph.values.arrays import spans
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.list_operations import COPIED_ELEMENTS_MAX, sliced, typed_lists
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import PathVector
+from rayft.graph.values.references import boxed
+from rayft.graph.values.text_vector import coded_texts
+from rayft.graph.values.vector import Kind, Vector
+
+__all__ = ["element_at", "path_field", "ranges", "reversed_lists", "splits", "tails"]
+
+# The difference of two smaller integers fits 64 bits.
+_BOUND_MAX = 1 << 61
+# Strings of so many characters in all are split at once.
+_SPLIT_CHARS_MAX = 1 << 21
+# What a part of a string takes beside its characters.
+_PART_BYTES = 64
+
+
+def _lists(arguments: Sequence[Vector], length: int) -> ListVector | None:
+    return typed_lists(arguments[0]) if len(arguments[0]) == length else None
+
+
+def element_at(position: int) -> VectorImplementation:
+    """``head`` for the position 0, and ``last`` for -1."""
+
+    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        lists = _lists(arguments, length)
+        return None if lists is None else lists.at(position)
+
+    return vector
+
+
+def path_field(place: int) -> VectorImplementation:
+    """``nodes`` for the place 0, and ``relationships`` for 1."""
+
+    def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+        paths = arguments[0]
+        return repeat(paths.field(place), length) if isinstance(paths, PathVector) else None
+
+    return vector
+
+
+def tails(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    lists = _lists(arguments, length)
+    return None if lists is None else counted_lists(sliced(lists, 1, lists.sizes), context)
+
+
+def reversed_lists(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    lists = _lists(arguments, length)
+    if lists is None or lists.sizes.sum() > COPIED_ELEMENTS_MAX:
+        return None
+    elements = lists.elements().take(-spans(1 - lists.sizes.cumsum(), lists.sizes))
+    return counted_lists(ListVector.of_elements(lists.sizes, elements, lists.present), context)
+
+
+def ranges(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    if length < 2 or any(each.kind is not Kind.INT for each in arguments):
+        return None
+    given = [repeat(each, length) for each in (*arguments, Vector.constant(1, 1))[:3]]
+    present = ~np.logical_or.reduce([each.null_mask() for each in given])
+    starts, ends, steps = bounds = np.where(present, [each.data for each in given], 1)
+    if not steps.all() or bounds.min() < -_BOUND_MAX or bounds.max() > _BOUND_MAX:
+        return None
+    sizes = ((ends - starts) // steps + 1).clip(0, COPIED_ELEMENTS_MAX + 1)
+    if sizes.sum() > COPIED_ELEMENTS_MAX:
+        return None
+    numbers = spans(np.zeros_like(sizes), sizes) * steps.repeat(sizes) + starts.repeat(sizes)
+    valid = None if present.all() else present
+    return counted_lists(ListVector.of_elements(sizes, Vector(Kind.INT, numbers), valid), context)
+
+
+def splits(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    column, delimiters = arguments
+    if column.kind is not Kind.STRING or len(column) < NESTED_ROWS_MIN or len(delimiters) > 1:
+        return None
+    nulls, mark = column.null_mask(), boxed(delimiters)[0]
+    texts = np.where(nulls, "", column.data).tolist()
+    if type(mark) is not str or not mark or sum(map(len, texts)) > _SPLIT_CHARS_MAX:
+        return None
+    sizes = 1 + np.fromiter(map(str.count, texts, itertools.repeat(mark)), np.int64, length)
+    if (total := int(sizes.sum())) > COPIED_ELEMENTS_MAX:
+        return None
+    context.budget.expect(_PART_BYTES * total)
+    # A longer delimiter could be found across the end of a text.
+    texts = [mark.join(texts)] if len(mark) == 1 else texts
+    parts = coded_texts(list(chain.from_iterable(map(str.split, texts, itertools.repeat(mark)))))
+    lists = ListVector.of_elements(sizes, parts, ~nulls if nulls.any() else None)
+    return counted_lists(lists, context)
