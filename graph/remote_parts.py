@@ -48,7 +48,8 @@ def run_task(
     context = Context(graph, parameters, now, unused, begun=begun)
     context.refuses_float_sums = asked.refuses_float_sums
     run = PartRun(context, limits, is_profiled=asked.is_profiled)
-    return run.outcome(_operator(asked.plan), asked.ids, thread_seconds).encode()
+    outcome = run.outcome(_operator(asked.plan), asked.ids, thread_seconds)
+    return outcome.encode(as_columns=asked.takes_columns)
 
 
 @lru_cache(maxsize=_PLANS_MAX)

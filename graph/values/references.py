@@ -288,7 +288,7 @@ def materialise_column(
         present = iter(fetch(vector.data[vector.valid]))
         return [next(present) if ok else None for ok in vector.valid.tolist()]
     values = vector.to_list()
-    if kind is not Kind.OBJECT:
+    if kind is not Kind.OBJECT or vector.plain_size() < _CHECK_ELEMENTS:
         return values
     nodes: set[int] = set()
     relationships: set[int] = set()

@@ -87,6 +87,10 @@ class Vector:
         """Whether nulls are in ``valid`` (and not ``None`` objects in ``data``)."""
         return self.kind < Kind.STRING
 
+    def plain_size(self) -> float:
+        """A bound on the elements of one value; infinite unless all are known to be scalars."""
+        return np.inf if self.kind in (Kind.NODE, Kind.RELATIONSHIP, Kind.OBJECT) else 1
+
     def null_mask(self) -> BoolArray:
         """A mask that is true where the vector has a null."""
         if self.kind >= Kind.STRING:

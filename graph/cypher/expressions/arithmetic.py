@@ -29,7 +29,7 @@ from rayft.graph.cypher.runtime.evaluation import (
 )
 from rayft.graph.cypher.runtime.value_arithmetic import SCALAR_OPERATORS, negate
 from rayft.graph.errors import CypherTypeError
-from rayft.graph.values.nested.base import NestedVector
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
 from rayft.graph.values.nested.list_operations import as_lists, joined, typed_lists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import boxed, objects, plain_texts, tighten
@@ -147,7 +147,7 @@ def _calculated(
 
 def _appended(operator: str, left: Vector, right: Vector, length: int) -> ListVector | None:
     """A column of lists joined with lists, or with elements; None for other operands."""
-    if operator not in ("+", "||"):
+    if operator not in ("+", "||") or (type(left) is Vector and length < NESTED_ROWS_MIN):
         return None
     sides = repeat(left, length), repeat(right, length)
     typed = list(map(typed_lists, sides))

@@ -309,10 +309,11 @@ class ReduceNode(Compiled):
         budget = context.budget
         lent = budget.lent_bytes
         totals = tightened(self.body.evaluate(step, context))
-        if has_grown := budget.lent_bytes > lent:
+        if budget.lent_bytes > lent:
             gone = large_vector_bytes(step.columns[self.accumulator])
             budget.spent(max(min(gone, budget.lent_bytes - begun - large_vector_bytes(totals)), 0))
-        if position % 64 == 0 or step.length > 64 or has_grown:
+            context.deadline_check()
+        if position % 64 == 0 or step.length > 64:
             context.deadline_check()
             budget.expect(_made_bytes(totals) - (budget.lent_bytes - begun))
         return totals

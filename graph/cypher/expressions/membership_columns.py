@@ -47,6 +47,8 @@ def members_by_columns(
         return None
     if length < NESTED_ROWS_MIN and not isinstance(right, ListVector):
         return None
+    if left.kind is Kind.STRING and type(right) is Vector:  # Python's own ``in`` is faster
+        return None
     if isinstance(right, TupleVector) and len(right) == length:
         fields = [compare_vectors("=", left, field, length, context) for field in right.fields]
         return with_nulls(junction(fields, conjunction=False), right.present)

@@ -40,6 +40,7 @@ from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.cypher.syntax.trees import GQL_NAMES
 from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.nested.structs import TupleVector
 from rayft.graph.values.references import Work, boxed, tighten
 from rayft.graph.values.semantics import group_key, order_key
 from rayft.graph.values.sizes import check_size
@@ -152,6 +153,8 @@ class ExtremeAggregate(Aggregate):
             groups, vector = self._best_cells([(groups, cells[0])])
         elif isinstance(vector, TextVector) and len(vector) >= CODED_ROWS_MIN:
             groups, vector = self._best_texts(groups, vector)
+        elif isinstance(vector, TupleVector):
+            groups, vector = self._best_tuples(groups, vector)
         if state.kind is None:
             typed = vector.kind in (Kind.INT, Kind.FLOAT)
             state.kind = vector.kind if typed else Kind.OBJECT
@@ -190,6 +193,18 @@ class ExtremeAggregate(Aggregate):
             is_best = keys == least.take(owners)
             rows, owners = rows[is_best], owners[is_best]
         return groups.take(rows), cells.take(rows)
+
+    def _best_tuples(self, groups: IntArray, vector: TupleVector) -> tuple[IntArray, Vector]:
+        """The rows whose list may be the best of its group, if the lists begin with numbers."""
+        first = vector.field(0)
+        if not first.typed or first.null_mask().any() or np.isnan(first.data).any():
+            return groups, vector
+        met, owners = distinct_codes(groups)
+        best = np.empty(len(met), first.data.dtype)
+        best[owners] = first.data
+        (np.maximum if self.greatest else np.minimum).at(best, owners, first.data)
+        rows = np.flatnonzero(first.data == best.take(owners))
+        return groups.take(rows), vector.take(rows)
 
     def _best_texts(self, groups: IntArray, vector: TextVector) -> tuple[IntArray, Vector]:
         """The distinct groups, and the best string of each. Only distinct strings are compared."""

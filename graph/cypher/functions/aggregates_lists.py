@@ -16,7 +16,6 @@ from rayft.graph.cypher.functions.definition import argument_error, wrong_type
 from rayft.graph.cypher.runtime.evaluation import Budget
 from rayft.graph.cypher.runtime.grouping import first_rows
 from rayft.graph.storage.base.sorting import sorted_in_pieces
-from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.list_operations import lists_by_group
 from rayft.graph.values.nested.list_tables import FlatLists
 from rayft.graph.values.nested.lists import ListVector
@@ -61,16 +60,14 @@ class ListsState(AggregateState):
     def lists(self, group_count: int) -> Vector:
         """The list of each group. The state gives up its values."""
         pieces, self.pieces = self.pieces, []
-        if self.count < NESTED_ROWS_MIN:
-            few: list[list[Any]] = [[] for _ in range(group_count)]
-            for groups, vector in pieces:
-                for group, value in zip(groups.tolist(), boxed(vector), strict=True):
-                    few[group].append(value)
-            return Vector.objects(few)
         lists = lists_by_group(
             pieces, group_count, None if self.budget is None else self.budget.check
         )
-        if self.budget is not None and self.count > _FREED_AT_ONCE:
+        if (
+            self.budget is not None
+            and self.count > _FREED_AT_ONCE
+            and isinstance(lists, ListVector)
+        ):
             loose = [v for _, v in pieces if type(v) is Vector and not v.typed]
             self.budget.free_last(_FreedInPieces(cast(FlatLists, lists.table), loose))
         return lists

@@ -19,9 +19,9 @@ from rayft.graph.cypher.functions.list_columns import path_field
 from rayft.graph.cypher.functions.scalar import size, sizes
 from rayft.graph.cypher.runtime.evaluation import Context, counted_lists
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.arrays import stable_order
 from rayft.graph.values.element_ids import node_element_id, relationship_element_id
 from rayft.graph.values.nested.base import NESTED_ROWS_MIN
-from rayft.graph.values.nested.list_operations import lists_by_group
 from rayft.graph.values.nested.list_tables import FlatLists
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, tighten
@@ -214,7 +214,8 @@ def _keys(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
     rows = np.concatenate([ids[:0], *held.values()])
     counts = np.fromiter(map(len, held.values()), np.int64, len(held))
     names = _coded(list(held)).take(np.arange(len(held)).repeat(counts))
-    lists = lists_by_group([(rows, names)], len(ids))
+    sizes = np.bincount(rows, minlength=len(ids))
+    lists = ListVector.of_elements(sizes, names.take(stable_order([rows])))
     if context.check_deleted and not lists.sizes.all():
         return None
     counted_lists(lists, context)

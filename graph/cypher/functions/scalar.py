@@ -297,7 +297,7 @@ for _name, _convert in _CONVERSIONS.items():
 
 
 def sizes(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
-    """``size`` for strings, and for lists and paths that have not been made."""
+    """``size`` for strings and lists, and for maps and paths that have not been made."""
     (values,) = arguments
     if isinstance(values, PathVector):
         found = sizes(context, values.fields[1:], length)
@@ -306,9 +306,10 @@ def sizes(context: Context, arguments: Sequence[Vector], length: int) -> Vector 
         return Vector(Kind.INT, np.full(length, len(values.fields)), values.present)
     if isinstance(values, ListVector) and len(values) == length:
         return Vector(Kind.INT, values.sizes, values.present)
-    if values.kind is not Kind.STRING or len(values) != length or values.null_mask().any():
+    items = values.data.tolist()
+    if len(items) != length or not set(map(type, items)) <= {str, list}:
         return None
-    return Vector(Kind.INT, np.fromiter(map(len, values.data.tolist()), np.int64, length))
+    return Vector(Kind.INT, np.fromiter(map(len, items), np.int64, length))
 
 
 @FAMILY.add("size", 1, vector=sizes)

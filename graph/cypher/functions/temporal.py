@@ -34,6 +34,7 @@ from rayft.graph.cypher.functions.temporal_fields import (
 )
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.errors import CypherTypeError
+from rayft.graph.values.nested.structs import MapVector
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
@@ -48,6 +49,7 @@ from rayft.graph.values.temporal.values import (
 from rayft.graph.values.temporal.vector import TemporalType
 from rayft.graph.values.temporal.vector_arithmetic import truncated
 from rayft.graph.values.temporal.vector_fields import cell_operands
+from rayft.graph.values.temporal.vector_maps import moments_of
 from rayft.graph.values.temporal.vector_parse import parsed_cells
 from rayft.graph.values.temporal.wide_dates import date_of_ordinal, make_date, week_of, week_start
 from rayft.graph.values.vector import Kind, Vector
@@ -336,6 +338,8 @@ def _from_cells(name: str, single: Callable[..., Any]) -> VectorImplementation |
     def vector(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
         if len(arguments) == 1 and arguments[0].kind is Kind.STRING and not truncates:
             return parsed_cells(arguments[0].to_list(), _DATED[result], in_utc=True)
+        if len(arguments) == 1 and isinstance(arguments[0], MapVector) and not truncates:
+            return moments_of(arguments[0], _DATED[result])
         cells = cell_operands(arguments[-1]) if len(arguments) == 1 + bool(truncates) else None
         if cells and not truncates:
             return truncated(cells[0], _DATED[result], None, partial(single, context))

@@ -39,6 +39,7 @@ from rayft.graph.values.temporal.values import (
 )
 from rayft.graph.values.temporal.vector_arithmetic import distance
 from rayft.graph.values.temporal.vector_fields import cell_operands
+from rayft.graph.values.temporal.vector_maps import durations_of
 from rayft.graph.values.temporal.wide_dates import date_of_ordinal
 from rayft.graph.values.vector import Vector
 
@@ -202,7 +203,7 @@ def in_seconds(a: Any, b: Any) -> Duration:
 
 def register(family: Family) -> None:
     """Add the functions of this module to a family."""
-    family.add("duration", 1, 2)(duration)
+    family.add("duration", 1, 2, vector=_durations)(duration)
     for name, unit, single in (
         ("between", "all", between),
         ("inMonths", "months", in_months),
@@ -217,3 +218,7 @@ def _distances(
 ) -> Vector | None:
     cells = cell_operands(*arguments)
     return distance(cells[0], cells[1], unit, single) if cells else None
+
+
+def _durations(context: Context, arguments: Sequence[Vector], length: int) -> Vector | None:
+    return durations_of(arguments[0]) if len(arguments) == 1 else None

@@ -61,6 +61,7 @@ class Task(Struct, array_like=True):
     memory_bytes_max: int
     is_profiled: bool
     refuses_float_sums: bool = False
+    takes_columns: bool = False  # see ``pack_chunk``
 
 
 class Trial(Protocol):
@@ -190,6 +191,7 @@ class _Gathering:
             limits.memory_bytes_max,
             self._execution.profile is not None,
             context.refuses_float_sums,
+            takes_columns=True,
         )
 
     def new_run(self, worker: str) -> PartRun:

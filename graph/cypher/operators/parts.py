@@ -126,9 +126,9 @@ class Outcome(Struct):
     seconds: float  # of processor time
     measured: dict[int, Measured]  # for PROFILE
 
-    def encode(self) -> bytes:
+    def encode(self, *, as_columns: bool = False) -> bytes:
         """Raises ``GraphError`` or ``ValueError`` if a value cannot be sent."""
-        rows = [pack_chunk(chunk) for chunk in self.rows]
+        rows = [pack_chunk(chunk, as_columns=as_columns) for chunk in self.rows]
         return msgpack.encode(_PackedOutcome(rows, self.values_bytes, self.seconds, self.measured))
 
     @staticmethod
@@ -162,6 +162,7 @@ class PartRun:
             size_bytes += more
             if size_bytes > ROWS_BYTES_MAX:
                 raise LimitError("A part has more rows than a worker holds.")
+        budget.lift()  # lists among the rows ask it for the deadline when they become objects
         measured = {} if profile is None else profile.operators
         return Outcome(rows, max(budget.used_bytes - size_bytes, 0), seconds() - began, measured)
 

@@ -2,7 +2,8 @@
 
 Nothing is unpickled. A plan is rebuilt from a closed list of frozen classes, and a column of
 numbers or ids travels as its array. Within values, a reference is an extension type, and so is
-whatever the store's own encoding has to describe, such as a date.
+whatever the store's own encoding has to describe, such as a date. Columns of dates, lists and maps
+keep their form, except for a server of release 0.5.0, which does not ask for that.
 """
 
 from __future__ import annotations
@@ -17,6 +18,10 @@ from msgspec.msgpack import Ext
 
 from rayft.graph.cypher.syntax.dataclass_fields import field_names
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
+from rayft.graph.storage.cells.temporal_cells import decoded_cells, encoded_cells
+from rayft.graph.values.nested.list_tables import FlatLists
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.nested.structs import MapVector, PathVector, StructVector, TupleVector
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef, Work, objects
 from rayft.graph.values.temporal.wide_dates import refuse_wide
 from rayft.graph.values.vector import Chunk, Kind, Vector
@@ -35,6 +40,11 @@ __all__ = [
 _STORED, _NODE, _RELATIONSHIP, _PATH = range(4)
 _PLAIN = frozenset((type(None), bool, int, float, str))
 _DTYPES = {Kind.BOOL: "?", Kind.FLOAT: "<f8"}
+_STRUCTS: dict[str, type[StructVector]] = {
+    "maps": MapVector,
+    "tuples": TupleVector,
+    "paths": PathVector,
+}
 
 
 class _Column(Struct, array_like=True):
@@ -42,6 +52,10 @@ class _Column(Struct, array_like=True):
     numbers: bytes = b""
     valid: bytes | None = None
     values: list[Any] = []
+    # "dates": bytes in ``numbers``, and their count in ``values``. "lists": the numbers, sizes
+    # and elements as ``children``. One of ``_STRUCTS``: the fields there, and keys in ``values``.
+    form: str = ""
+    children: list[_Column] = []
 
 
 class PackedChunk(Struct, array_like=True):
@@ -51,9 +65,10 @@ class PackedChunk(Struct, array_like=True):
     columns: dict[str, _Column]
 
 
-def pack_chunk(chunk: Chunk) -> PackedChunk:
+def pack_chunk(chunk: Chunk, *, as_columns: bool = False) -> PackedChunk:
     """Raises ``GraphError`` if a value cannot be sent."""
-    return PackedChunk(chunk.length, {name: _packed(v) for name, v in chunk.columns.items()})
+    pack = _in_its_form if as_columns else _packed
+    return PackedChunk(chunk.length, {name: pack(v) for name, v in chunk.columns.items()})
 
 
 def unpack_chunk(packed: PackedChunk) -> Chunk:
@@ -74,7 +89,46 @@ def _packed(vector: Vector) -> _Column:
     return _Column(kind, values=values if kind is Kind.STRING else [*map(pack_value, values)])
 
 
+def _in_its_form(vector: Vector) -> _Column:
+    if (cells := encoded_cells(vector)) is not None:
+        return _Column(Kind.OBJECT, cells, values=[len(vector)], form="dates")
+    keys: tuple[str, ...] = ()
+    if isinstance(vector, StructVector):
+        form = next(name for name, kind in _STRUCTS.items() if kind is type(vector))
+        children, keys = vector.fields, vector.keys
+    elif isinstance(vector, ListVector) and len(vector):
+        lists, places = vector.distinct()
+        form = "lists"
+        children = Vector(Kind.INT, places), Vector(Kind.INT, lists.sizes), lists.elements()
+    else:
+        return _packed(vector)
+    present = None if vector.present is None else vector.present.tobytes()
+    return _Column(Kind.OBJECT, b"", present, list(keys), form, list(map(_in_its_form, children)))
+
+
+def _of_form(column: _Column) -> Vector:
+    children = list(map(_vector, column.children))
+    present = None if column.valid is None else np.frombuffer(column.valid, np.bool_)
+    lengths = set() if present is None else {len(present)}
+    match column.form, column.values, children:
+        case "dates", [int(count)], [] if count <= len(column.numbers):
+            if (found := decoded_cells(column.numbers, 0, count)) is not None:
+                return found[0]
+        case "lists", [], [places, sizes, elements] if places.kind is sizes.kind is Kind.INT:
+            fit = sizes.data.min() >= 0 and sum(sizes.data.tolist()) == len(elements)
+            are_known = places.data.min() >= 0 and places.data.max() < len(sizes)
+            if fit and are_known and lengths <= {len(places)}:
+                return ListVector(places.data, FlatLists(sizes.data, elements), present)
+        case form, keys, [_, *_] if form in _STRUCTS:
+            are_named = list(map(type, keys)) == [str] * len(children) * (form == "maps")
+            if are_named and len(lengths | set(map(len, children))) == 1:
+                return _STRUCTS[form](children, tuple(keys), present)
+    raise ValueError("a column of dates, lists or maps is malformed")
+
+
 def _vector(column: _Column) -> Vector:
+    if column.form:
+        return _of_form(column)
     kind = column.kind
     if kind >= Kind.STRING:
         return objects(column.values if kind is Kind.STRING else unpack_value(column.values), kind)

@@ -22,6 +22,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value, read_value
 from rayft.graph.storage.cells.heap import Heap, ObjectArray
+from rayft.graph.values.arrays import stable_order
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
@@ -200,7 +201,7 @@ def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
     pages, first, objects = heap.parts()
     if numbers.min() >= first:
         return _newest(heap, first, objects, numbers - first)
-    order = None if (numbers[1:] >= numbers[:-1]).all() else np.argsort(numbers)
+    order = None if (numbers[1:] >= numbers[:-1]).all() else stable_order([numbers])
     ascending = numbers if order is None else numbers[order]
     parts: list[tuple[slice, Bytes]] = []
     start = 0
@@ -217,8 +218,12 @@ def _records(heap: Heap, numbers: IntArray) -> Bytes | None:
         start = stop
     records = np.zeros((len(numbers), max(part.shape[1] for _, part in parts)), dtype=np.uint8)
     for rows, part in parts:
-        records[rows if order is None else order[rows], : part.shape[1]] = part
-    return records
+        records[rows, : part.shape[1]] = part
+    if order is None:
+        return records
+    places = np.empty_like(order)  # NumPy gathers rows far sooner than it scatters them
+    places[order] = np.arange(len(order))
+    return records.take(places, axis=0)
 
 
 def _kept_records(heap: Heap, first: int, count: int) -> tuple[Bytes, Bytes]:

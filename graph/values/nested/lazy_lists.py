@@ -91,6 +91,9 @@ class LazyLists(ListVector):
     def _made(self) -> ObjectArray:
         return objects([boxed(self.elements())]).data if len(self) == 1 else super()._made()
 
+    def plain_size(self) -> float:
+        return np.inf
+
     def take(self, rows: Any) -> ListVector:
         if self._opened is not None:
             return self._opened.take(rows)

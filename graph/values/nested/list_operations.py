@@ -7,14 +7,17 @@ then goes row by row, where each list is counted and the deadline is checked.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import chain
+from typing import Any
 
 import numpy as np
 
 from rayft.graph.values.arrays import distinct_objects, spans, stable_order
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN
 from rayft.graph.values.nested.list_tables import FlatLists, ObjectLists
 from rayft.graph.values.nested.lists import ListVector, object_lists
 from rayft.graph.values.nested.structs import TupleVector
-from rayft.graph.values.references import concat_values, objects
+from rayft.graph.values.references import boxed, concat_values, objects, tighten
 from rayft.graph.values.semantics import as_list
 from rayft.graph.values.temporal.vector import as_cells
 from rayft.graph.values.vector import IntArray, Kind, Vector
@@ -32,6 +35,8 @@ __all__ = [
 
 # So many elements take 2 MiB and a few milliseconds.
 COPIED_ELEMENTS_MAX = 1 << 18
+# Fewer elements are sooner converted than the rows that share them are found.
+_FEW_ELEMENTS = 256
 
 
 def typed_lists(vector: Vector) -> ListVector | None:
@@ -55,6 +60,10 @@ def as_lists(vector: Vector) -> ListVector:
         return lists
     if vector.kind is not Kind.OBJECT or type(vector) is not Vector:
         return singletons(vector)
+    few = vector.data.tolist() if len(vector) < NESTED_ROWS_MIN else []
+    if set(map(type, few)) == {list} and sum(map(len, few)) < _FEW_ELEMENTS:
+        elements = tighten(list(chain.from_iterable(few)))
+        return ListVector.of_elements(np.array(list(map(len, few))), elements)
     if (lists := object_lists(vector.data)) is None:
         values, numbers = distinct_objects(vector.data)
         table = ObjectLists(objects(list(map(as_list, values.tolist()))).data)
@@ -65,7 +74,7 @@ def as_lists(vector: Vector) -> ListVector:
 def flattened(lists: ListVector) -> ListVector:
     """Convert the elements of lists of objects once, so that the rows that share them need not."""
     sizes = lists.table.sizes
-    if sizes.sum() > COPIED_ELEMENTS_MAX:
+    if isinstance(lists.table, FlatLists) or sizes.sum() > COPIED_ELEMENTS_MAX:
         return lists
     elements = ListVector(np.arange(len(sizes)), lists.table).elements()
     return ListVector(
@@ -75,8 +84,14 @@ def flattened(lists: ListVector) -> ListVector:
 
 def lists_by_group(
     pieces: Sequence[tuple[IntArray, Vector]], count: int, check: Callable[[], None] | None = None
-) -> ListVector:
+) -> Vector:
     """A list for each of ``count`` groups. A piece has the group of each value, and the values."""
+    if count + sum([len(groups) for groups, _ in pieces]) < NESTED_ROWS_MIN:
+        few: list[list[Any]] = [[] for _ in range(count)]
+        for groups, values in pieces:
+            for group, value in zip(groups.tolist(), boxed(values), strict=True):
+                few[group].append(value)
+        return objects(few)
     elements = concat_values([values for _, values in pieces])
     if count == 1 or not pieces:
         return ListVector.of_elements(np.full(count, len(elements)), elements, None, check)

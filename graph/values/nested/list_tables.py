@@ -78,7 +78,8 @@ class FlatLists(ListTable):
         made, is_made = self._made = self._made or (np.empty(count, object), np.zeros(count, bool))
         missing = numbers[~is_made.take(numbers)]
         if len(missing):
-            missing = distinct_codes(missing)[0] if len(missing) > 1 else missing
+            if (missing[1:] <= missing[:-1]).any():
+                missing = distinct_codes(missing)[0]
             made[missing] = np.fromiter(self._listed(missing), object, len(missing))
             is_made[missing] = True
         return made.take(numbers)
@@ -155,6 +156,9 @@ def segments(sizes: IntArray, lengths: Iterator[int]) -> Iterator[tuple[slice, I
     start, total = 0, ends.item(-1) if len(ends) else 0
     while start < total:
         stop = min(start + next(lengths), total)
+        if stop - start == total:
+            yield slice(0, len(sizes)), np.zeros(len(sizes), dtype=np.int64), sizes
+            return
         first, last = ends.searchsorted((start + 1, stop)).tolist()
         counts = sizes[first : last + 1].copy()
         offsets = np.zeros(len(counts), dtype=np.int64)

@@ -64,6 +64,10 @@ class ListVector(NestedVector):
     def __len__(self) -> int:
         return len(self.sizes)
 
+    def plain_size(self) -> float:
+        each = self.table.elements.plain_size() if isinstance(self.table, FlatLists) else np.inf
+        return 1 + int(self.sizes.max(initial=1)) * each
+
     def take(self, rows: Any) -> ListVector:
         present = None if self.present is None else self.present[rows]
         taken = ListVector(self.numbers[rows], self.table, present)
@@ -106,7 +110,7 @@ class ListVector(NestedVector):
 
     def at(self, positions: IntArray | int) -> Vector:
         """One element of each list, from its end if the position is negative; null if outside."""
-        offsets = np.where(positions < 0, self.sizes, 0) + positions
+        offsets: IntArray = np.add(np.where(positions < 0, self.sizes, 0), positions)
         inside = (offsets >= 0) & (offsets < self.sizes)
         if not inside.any():
             return Vector.nulls(Kind.OBJECT, len(self))

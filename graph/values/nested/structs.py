@@ -46,6 +46,9 @@ class StructVector(NestedVector):
     def __len__(self) -> int:
         return len(self.fields[0])
 
+    def plain_size(self) -> float:
+        return 1 + sum([field.plain_size() for field in self.fields])
+
     def field(self, place: int) -> Vector:
         """The values of one field, with null where the whole value is."""
         found = self.fields[place]

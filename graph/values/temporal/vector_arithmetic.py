@@ -79,6 +79,8 @@ class _Clocks:
         if not is_ordinary(found):
             return None
         rows = np.flatnonzero(self.unsure & present)
+        if not len(rows):
+            return found
         others = pack(list(map(single, *(operand.take(rows).to_list() for operand in given))))
         if others is None:
             return found

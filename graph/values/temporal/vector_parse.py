@@ -13,9 +13,9 @@ from typing import Any
 
 import numpy as np
 
-from rayft.graph.values.temporal.values import NANOS_PER_SECOND, fixed_zone
+from rayft.graph.values.temporal.values import fixed_zone
 from rayft.graph.values.temporal.vector import OFFSET, ZONE, TemporalType, TemporalVector
-from rayft.graph.values.temporal.vector_fields import first_day
+from rayft.graph.values.temporal.vector_maps import wall_clock
 from rayft.graph.values.text_vector import distinct_codes
 from rayft.graph.values.vector import IntArray
 
@@ -29,17 +29,7 @@ _FORM = re.compile(
     r"(?::(?P<second>\d\d)(?:\.(?P<fraction>\d{1,9}))?)?"
     r"(?P<zone>Z|(?P<sign>[+-])(?P<hours>\d\d)(?::?(?P<minutes>\d\d))?)?)?"
 )
-_RANGES = {
-    "year": (1, 9999),
-    "month": (1, 12),
-    "day": (1, 31),
-    "hour": (0, 23),
-    "minute": (0, 59),
-    "second": (0, 59),
-    "fraction": (0, NANOS_PER_SECOND - 1),
-    "hours": (0, 17),
-    "minutes": (0, 59),
-}
+_NUMBERS = _FORM.groupindex.keys() - {"gap", "zone", "sign"}
 
 
 def parsed_cells(
@@ -90,16 +80,13 @@ def _cells(text: str, form: re.Match[str]) -> IntArray | None:
     if not is_right.all():
         return None
     fields = {}
-    for name, (low, high) in _RANGES.items():
+    for name in _NUMBERS:
         start, stop = form.span(name)  # which is empty for a field that the form lacks
-        fields[name] = values = digits[:, start:stop] @ 10 ** np.arange(stop - start)[::-1]
-        if values.min() < low or values.max() > high:
-            return None
-    months = (fields["year"] - 1970) * 12 + fields["month"] - 1
-    days = first_day(months) + fields["day"] - 1
-    if (days >= first_day(months + 1)).any():
+        fields[name] = digits[:, start:stop] @ 10 ** np.arange(stop - start)[::-1]
+    clock = wall_clock(fields)
+    if clock is None or fields["hours"].max() > 17 or fields["minutes"].max() > 59:
         return None
-    ticks = (fields["hour"] * 3_600 + fields["minute"] * 60 + fields["second"]) * NANOS_PER_SECOND
+    days, ticks = clock
     ticks += fields["fraction"] * 10 ** (9 - len(form["fraction"] or ""))
     offsets = fields["hours"] * 3_600 + fields["minutes"] * 60
     return np.stack((days, ticks, np.where(signs == ord("-"), -offsets, offsets)), axis=1)

@@ -9,17 +9,21 @@ from unittest.mock import patch
 import numpy as np
 import pytest
 from engine_support import Graph
+from msgspec import msgpack
 
 from rayft.graph.cypher.codegen import ALWAYS
 from rayft.graph.cypher.expressions.lambdas import ComprehensionNode
-from rayft.graph.cypher.functions import aggregates_lists
+from rayft.graph.cypher.runtime.part_codec import PackedChunk, pack_chunk, unpack_chunk
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.values.arrays import stable_order
+from rayft.graph.values.nested import list_operations
 from rayft.graph.values.nested.base import NestedVector
 from rayft.graph.values.nested.lists import ListVector
-from rayft.graph.values.temporal.vector import TemporalVector
-from rayft.graph.values.vector import Kind, Vector
+from rayft.graph.values.nested.structs import MapVector
+from rayft.graph.values.temporal.vector import TemporalType, TemporalVector
+from rayft.graph.values.temporal.vector_parse import parsed_cells
+from rayft.graph.values.vector import Chunk, Kind, Vector
 
 pytestmark = pytest.mark.usefixtures("operators_only")
 
@@ -59,7 +63,7 @@ def answer(text, chunk_rows):
 def check(text):
     with (
         patch.object(Engine, "code_generation", ALWAYS),
-        patch.object(aggregates_lists, "NESTED_ROWS_MIN", 10**9),
+        patch.object(list_operations, "NESTED_ROWS_MIN", 10**9),
     ):
         expected = answer(text, 1)
     assert expected != "Neo.ClientError.Statement.SyntaxError", text
@@ -125,7 +129,7 @@ USES = [
     "RETURN v, count(*), collect(x)",
     "RETURN n.i ORDER BY v DESC",
     "RETURN n.i ORDER BY v LIMIT 50",
-    "RETURN n.i % 2, collect(DISTINCT v), min(v), count(v)",
+    "RETURN n.i % 2, collect(DISTINCT v), min(v), max(v), count(v)",
     "WITH * WHERE n.i % 20 = 3 RETURN collect({v: v})",
     *(f"RETURN {expression}" for expression in EXPRESSIONS),
 ]
@@ -176,6 +180,7 @@ def test_a_few_rows_do_not_keep_the_elements_of_their_chunk():
         "MATCH p = (n)-[*2]-() RETURN count(any(x IN nodes(p) WHERE x.d > n.d))",
         "WHERE datetime('2020-02-01') <= n.d < datetime('2021-01-01') RETURN count(*)",
         "RETURN max(CASE WHEN n.k > 0 THEN n.d ELSE datetime('2020-02-01') END).year",
+        "RETURN max(datetime({epochMillis: n.i}) + duration({days: n.i})).day",
         "RETURN max(datetime(toString(2000 + n.i) + '-01-01T10:00')).year",
     ],
 )
@@ -213,3 +218,43 @@ def test_a_comprehension_of_entities_in_a_parameter_sees_earlier_writes():
         q=inner,
     )
     assert three.column("MATCH (n) RETURN n.k") == [0, 1, 2]
+
+
+@pytest.mark.parametrize(
+    "expression",
+    [
+        "date({year: 2000 + i, month: 1 + i * i % 12}), datetime({year: 1970 + i})",
+        "localdatetime({year: 2000, month: 2, day: 29, hour: i * i % 24, minute: 7})",
+        "datetime({epochMillis: i * 98765432101}), datetime({epochSeconds: i * 7777})",
+        "duration({years: i, weeks: -i, days: 3, hours: i % 3, milliseconds: -777 * i})",
+        "date({year: 2000 + i, month: 2, day: 29})",
+        "date({year: 2000 + i, day: 2})",
+        "date({year: 2000 + i, month: 1, day: 2, hour: 1})",
+        "toString(date({year: i})), duration({days: CASE WHEN i > 0 THEN i END})",
+        "split('aa' + i % 3 + 'a', 'aa'), range(i, -i, 7), range(i, null), range(0, 9, i + 99)",
+        "range(0, 9, i)",
+        "reduce(t = 9223372036854775800, x IN [i, i, i, -i, -i, -i] | t + x)",
+    ],
+)
+def test_columns_of_numbers_become_the_same_dates_and_lists(expression):
+    check(f"UNWIND range(-20, 19) AS i RETURN {expression}")
+
+
+def test_repeated_words_are_joined_by_their_codes():
+    texts = [f"a{i % 3} b{i % 5}" for i in range(600)]
+    text = "UNWIND $texts AS text UNWIND split(text, ' ') AS word RETURN word + 1 + '/' + word"
+    assert Graph().column(text, texts=texts) == [f"{w}1/{w}" for t in texts for w in t.split()]
+
+
+@pytest.mark.parametrize("as_columns", [False, True])
+def test_the_rows_of_a_part_keep_their_form_if_that_is_asked_for(as_columns):
+    days = parsed_cells([None, *(f"{2000 + i}-01-01" for i in range(39))], TemporalType.DATE)
+    maps = MapVector([days, Vector.of(Kind.NODE, range(40))], ("at", "n"), np.arange(40) % 7 > 0)
+    lists = ListVector.of_elements(np.array([37, 0, 3]), maps, np.array([True, True, False]))
+    lists = lists.take(np.array([2, 0, 1, 0]))
+    sent = msgpack.encode(pack_chunk(Chunk({"l": lists}, 4), as_columns=as_columns))
+    found = unpack_chunk(msgpack.decode(sent, type=PackedChunk)).columns["l"]
+    assert found.to_list() == lists.to_list()
+    assert (
+        type(found.elements().get("at")) is TemporalVector if as_columns else type(found) is Vector
+    )

@@ -219,8 +219,7 @@ def test_extremes_of_several_chunks(name: str, chunk_rows: int) -> None:
     text = f"RETURN id(n) % 7, min({name}), max({name}), max(CASE id(n) WHEN 0 THEN {name} END)"
     with patch.object(temporal_cells, "_VALUES_MIN", 1 << 30):
         expected = _answer(graph, text)
-    with patch.object(graph.limits, "chunk_rows", chunk_rows):
-        assert _answer(graph, text) == expected
+    assert _answer(graph.fork(chunk_rows), text) == expected
 
 
 def _columns() -> Iterator[list[Any]]:
