@@ -4,6 +4,7 @@
 #     kubectl create secret generic rayft-administrator --from-literal=administrator='ada:a password'
 #     kubectl apply -f examples/kubernetes.yaml
 #
+# After you apply a change, examples/kubernetes-update.sh replaces the pods.
 # docs/guides/containers.md has the rest.
 
 apiVersion: v1
@@ -69,6 +70,8 @@ spec:
   replicas: 3
   ordinals: {start: 1}  # server ids begin with 1
   podManagementPolicy: Parallel  # no server is ready before two of them run
+  # Kubernetes' rolling update ignores the disruption budget: it would delete pod 3 while pod 1 is not ready.
+  updateStrategy: {type: OnDelete, rollingUpdate: null}
   selector:
     matchLabels: {app: rayft}
   template:

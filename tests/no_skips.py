@@ -14,7 +14,7 @@ import pytest
 EXPECTED = (
     "not applicable",  # a scenario that a driver has no means to play
     "openCypher TCK|no etcd test data",  # data that is not in this repository
-    "names no Neo4j|kube-apiserver|s3fs|systemd-analyze",  # other products, for runs by hand
+    "names no Neo4j|s3fs|systemd-analyze",  # other products, for runs by hand
 )
 
 
