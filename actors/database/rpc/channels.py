@@ -241,7 +241,7 @@ class Channels:
     def listen(self, host: str, port: int, switchboard: Bridge | None = None) -> None:
         """Listen for processes of this host, and, if there is a port, of others."""
         self._switchboard = switchboard
-        if not hasattr(socket, "MSG_DONTWAIT"):  # Windows: Ray calls have to do
+        if not hasattr(select, "poll"):  # Windows: Ray calls have to do
             return
         if HAS_UNIX_SOCKETS:
             name = f"rayft-{self._server_id}-{secrets.token_hex(8)}"

@@ -12,12 +12,14 @@ A server has up to two *endpoints*, texts that travel with its introduction:
 Whoever connects tries them in this order: a Unix socket is found on its own host alone.
 
 A ``Connection`` serves threads. ``send`` never waits: what the socket does not take is written by
-a thread of the connection's own, up to a limit.
+a thread of the connection's own, up to a limit. Its socket is a non-blocking one, because macOS
+waits in ``send`` on a blocking socket despite ``MSG_DONTWAIT``.
 """
 
 from __future__ import annotations
 
 import os
+import select
 import socket
 import ssl
 import struct
@@ -55,6 +57,8 @@ BULK_RECEIVE_BYTES = 2**20
 SEND_BUFFER_BYTES = 2**20
 # What a receiver may leave unread before no more is taken for it.
 BACKLOG_BYTES_MAX = 64 * 2**20
+# How often the thread that waits to write checks whether the connection was closed.
+WRITE_POLL_SECONDS = 1.0
 # Of a stranger's TLS handshake.
 HANDSHAKE_BYTES_MAX = 64 * 1024
 
@@ -102,6 +106,7 @@ def tune(opened: socket.socket) -> None:
     opened.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in (
         ("TCP_KEEPIDLE", 1),
+        ("TCP_KEEPALIVE", 1),  # the same on macOS
         ("TCP_KEEPINTVL", 1),
         ("TCP_KEEPCNT", SILENCE_SECONDS_MAX),
         ("TCP_USER_TIMEOUT", SILENCE_SECONDS_MAX * 1000),
@@ -212,6 +217,7 @@ class Connection:
     """A connected socket on which one thread receives, and any may send without blocking."""
 
     def __init__(self, opened: socket.socket, encryption: Encryption | None = None) -> None:
+        opened.setblocking(False)
         self._socket = opened
         self._encryption = encryption
         self._lock = threading.Lock()
@@ -230,36 +236,42 @@ class Connection:
         """The socket's descriptor."""
         return self._socket.fileno()
 
-    def receive_exactly(self, size: int) -> bytes:
-        """Wait for so many bytes. Raises ``HandshakeError``: the other end is gone."""
+    def receive_exactly(self, size: int, silence_seconds: float | None = None) -> bytes:
+        """Wait for so many bytes. Raises ``HandshakeError``: the other end is gone or silent."""
         data = b""
         while len(data) < size:
-            piece = self.receive()
+            piece = self.receive(silence_seconds)
             if not piece:
                 raise HandshakeError("the other end is gone")
             data += piece
         self._rest = data[size:]
         return data[:size]
 
-    def receive(self) -> bytes:
-        """Wait for data and return it; b"" once the connection has ended for any reason."""
-        while (data := self._receive(0)) is None:
-            pass
-        return data
+    def receive(self, silence_seconds: float | None = None) -> bytes:
+        """Wait for data and return it; b"" once the connection has ended, or was silent so long."""
+        while self._rest or self._wait(select.POLLIN, silence_seconds):
+            if (data := self.receive_at_once()) is not None:
+                return data
+        return b""
+
+    def _wait(self, event: int, seconds: float | None) -> bool:
+        """Wait until the socket is ready or has ended. Returns False if the time is up first."""
+        if (descriptor := self.fileno()) < 0:
+            return True
+        poll = select.poll()
+        poll.register(descriptor, event)
+        return bool(poll.poll(None if seconds is None else seconds * 1000))
 
     def receive_at_once(self) -> bytes | None:
         """Like ``receive``, but return None instead of waiting."""
-        return self._receive(socket.MSG_DONTWAIT)
-
-    def _receive(self, flags: int) -> bytes | None:
         if self._rest:
             data, self._rest = self._rest, b""
             return data
         try:
             if self._in_bulk:
-                data = self._socket.recv(BULK_RECEIVE_BYTES, flags)
+                data = self._socket.recv(BULK_RECEIVE_BYTES)
             else:
-                data = bytes(self._buffer[: self._socket.recv_into(self._buffer, 0, flags)])
+                data = bytes(self._buffer[: self._socket.recv_into(self._buffer)])
             self._in_bulk = len(data) >= RECEIVE_BYTES
             if not data or self._encryption is None:
                 return data
@@ -280,7 +292,7 @@ class Connection:
             sent = 0
             if not self._backlog:
                 try:
-                    sent = self._socket.send(data, socket.MSG_DONTWAIT)
+                    sent = self._socket.send(data)
                 except BlockingIOError:
                     pass
                 except OSError:
@@ -309,7 +321,7 @@ class Connection:
                     return
                 first = self._backlog[0]
             try:
-                self._socket.sendall(first)
+                self._send_all(first)
             except OSError:
                 self.close()
                 return
@@ -317,6 +329,13 @@ class Connection:
                 if self._backlog:
                     self._backlog.popleft()
                     self._backlog_bytes -= len(first)
+
+    def _send_all(self, data: memoryview) -> None:
+        while data:
+            try:
+                data = data[self._socket.send(data) :]
+            except BlockingIOError:
+                self._wait(select.POLLOUT, WRITE_POLL_SECONDS)
 
     def close(self) -> None:
         """Shut the connection down from any thread, which ends ``receive`` and ``send``."""

@@ -6,7 +6,13 @@ import socket
 from collections.abc import Sequence
 
 from rayft.actors.base.logs import log
-from rayft.actors.database.rpc.connection import Connection, Encryption, is_tls_wanted, open_socket
+from rayft.actors.database.rpc.connection import (
+    CONNECT_SECONDS_MAX,
+    Connection,
+    Encryption,
+    is_tls_wanted,
+    open_socket,
+)
 from rayft.actors.database.rpc.frames import ANSWER_BYTES, Greeting, HandshakeError
 
 __all__ = ["dial"]
@@ -25,8 +31,8 @@ def dial(endpoints: Sequence[str], secret: bytes, greeting: Greeting) -> Connect
                 encryption.shake_hands(opened)
             connection = Connection(opened, encryption)
             connection.send(greeting.encode())
-            connection.send(greeting.confirm(secret, connection.receive_exactly(ANSWER_BYTES)))
-            opened.settimeout(None)
+            answer = connection.receive_exactly(ANSWER_BYTES, CONNECT_SECONDS_MAX)
+            connection.send(greeting.confirm(secret, answer))
             return connection
         except (HandshakeError, OSError) as error:
             log.warning("no channel", endpoint=endpoint, error=str(error))

@@ -260,3 +260,10 @@ def test_threads_that_send_at_once_do_not_mix_their_messages(server: Server) -> 
         thread.join()
     eventually(lambda: len(server.mailbox.delivered) == 201)
     assert all(len(set(message)) == 1 for message in server.mailbox.delivered[1:])
+
+
+def test_a_server_that_never_answers_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("rayft.actors.database.rpc.dial.CONNECT_SECONDS_MAX", 0.01)
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        endpoint = f"tcp:127.0.0.1:{frozen.getsockname()[1]}"
+        assert dial([endpoint], bytes(32), Greeting.new(Caller.SERVER, 3)) is None
