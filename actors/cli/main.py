@@ -154,7 +154,7 @@ def _start_anew(environment: dict[str, str]) -> NoReturn:
     with suppress(OSError):
         sys.stdout.flush()
     end_descendants()
-    for name in os.listdir("/proc/self/fd") if os.path.exists("/proc/self/fd") else ():
+    for name in os.listdir("/dev/fd") if os.path.exists("/dev/fd") else ():
         if int(name) > 2:
             with suppress(OSError):
                 os.set_inheritable(int(name), False)  # Ray's, some of which are
@@ -227,6 +227,8 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
             head = plan.coordination.members[0]
             member = plan.servers[0].member
             directory = plan.servers[0].directory.parent / "ray"
+            if not ray_node.wait_for_own_address(member, stopped, report):
+                return end
             patience = _patience_with_head(plan)
             if member == head or (
                 patience and ray_node.wait_for_head(head, stopped, report, patience)

@@ -11,7 +11,8 @@ import os
 import signal
 import sys
 from contextlib import suppress
-from pathlib import Path
+
+import psutil
 
 __all__ = ["end_descendants"]
 
@@ -25,21 +26,10 @@ def end_descendants() -> None:
     sys.setswitchinterval(1e-5)
     killed: set[int] = set()
     for _ in range(ROUNDS_MAX):  # a process may start another one while they are being listed
-        living = _descendants() - killed
+        living = {child.pid for child in psutil.Process().children(recursive=True)} - killed
         if not living:
             return
         for process in living:
             with suppress(OSError):
                 os.kill(process, signal.SIGKILL)
         killed |= living
-
-
-def _descendants() -> set[int]:
-    parents: dict[int, int] = {}
-    for entry in Path("/proc").glob("[0-9]*/stat"):
-        with suppress(OSError, ValueError, IndexError):
-            parents[int(entry.parent.name)] = int(entry.read_text().rpartition(")")[2].split()[1])
-    ours = {os.getpid()}
-    while found := {child for child, parent in parents.items() if parent in ours} - ours:
-        ours |= found
-    return ours - {os.getpid()}

@@ -22,6 +22,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping
@@ -31,8 +32,9 @@ from pathlib import Path
 from typing import Any
 
 from rayft.actors.base.addresses import write_host_port
-from rayft.actors.base.config import Member, is_loopback
+from rayft.actors.base.config import Member, host_key, is_loopback
 from rayft.actors.base.errors import RayftError
+from rayft.actors.base.socket_paths import socket_directory
 from rayft.actors.launch.former_nodes import sign_off_former_nodes
 from rayft.actors.launch.preflight import check_room
 from rayft.actors.launch.ray_token import choose_token, choose_token_for_embedded, keep_token
@@ -53,6 +55,7 @@ __all__ = [
     "stop_ray",
     "this_node",
     "wait_for_head",
+    "wait_for_own_address",
     "watched_head",
 ]
 
@@ -65,6 +68,12 @@ NODE_START_SECONDS_MAX = 60.0
 NODE_START_TRIES = 3
 WORKER_PATH = Path(__file__).with_name("worker_path")
 TIMED_OUT = "timed out during startup"  # Ray's words
+# The longest path of a socket below Ray's temporary directory.
+_LONGEST_SOCKET = "session_2000-01-01_00-00-00_000000_4194304/sockets/workers_0123456789ab"
+# Name servers keep an old answer for a while: 30 s in Kubernetes, in each of its caches.
+OWN_NAME_SECONDS_MAX = 300.0
+# The address of this host's own name, once that is right. Another name server may still be wrong.
+_own_addresses: dict[str, str] = {}
 
 _COMMON = {
     "RAY_memory_monitor_refresh_ms": "0",
@@ -102,6 +111,8 @@ def prepare_embedded() -> None:
     """Configure a private Ray, and start its fork server. Call this before Ray is imported."""
     _set(_COMMON)
     _set({"RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER": "0"})
+    if "TMPDIR" in os.environ:  # otherwise Ray takes /tmp
+        _set({"RAY_TMPDIR": str(socket_directory(len(f"/ray/{_LONGEST_SOCKET}")))})
     choose_token_for_embedded()
     ray_patches.patch_nodes(alone=True)
 
@@ -262,13 +273,15 @@ class RayNode:
         _ask_for_token()
         choose_token(gcs_directory.parent)
         environment = {**os.environ, **_COMMON, **_PATIENT, **_WORKERS_ON_DEMAND}
+        environment["RAY_ENABLE_WINDOWS_OR_OSX_CLUSTER"] = "1"  # else a Mac joins no head
         _set(_PATIENT)
         mark = f"rayft_{uuid.uuid4().hex}"
-        check_room(Path(tempfile.gettempdir()))
+        place = socket_directory(len(f"/rayft-12345678/{_LONGEST_SOCKET}"))
+        check_room(place)
         if member.server_id == head.server_id:
             gcs_directory.mkdir(mode=0o700, parents=True, exist_ok=True)
             check_room(gcs_directory)
-        temporary = Path(tempfile.mkdtemp(prefix="rayft-"))
+        temporary = Path(tempfile.mkdtemp(prefix="rayft-", dir=place))
         output = temporary / "ray-start.log"
         environment[JOB_FILE] = str(temporary / "job")
         command = _command(member, head, temporary, mark)
@@ -337,9 +350,58 @@ class RayNode:
                 pass
         try:
             os.killpg(self.process.pid, signal.SIGKILL)
-        except ProcessLookupError:
+        except (ProcessLookupError, PermissionError):  # macOS refuses a group of zombies
             pass
         shutil.rmtree(self.temporary, ignore_errors=True)
+
+
+def wait_for_own_address(
+    member: Member, stopped: threading.Event, report: Callable[[str], None]
+) -> bool:
+    """Wait until the server's host name resolves to this host. Returns False if stopped.
+
+    The name of a new pod is unknown at first, or has the former pod's address, which Ray and the
+    server would keep for their whole life.
+
+    Raises:
+        RayftError: the address does not become this host's.
+    """
+    host = member.host
+    if is_loopback(host) and not _can_bind(LOOPBACK):
+        raise RayftError(
+            f"--server_id on a loopback address needs {LOOPBACK}, which this host lacks. Start "
+            f"all servers without --server_id, or on macOS run: sudo ifconfig lo0 alias {LOOPBACK}"
+        )
+    deadline, reported = time.monotonic() + OWN_NAME_SECONDS_MAX, ""
+    while True:
+        try:
+            address = address_of(host)
+        except RayftError as error:
+            problem = str(error)
+        else:
+            if host_key(address) == host_key(host) or _can_bind(address):
+                _own_addresses[host] = address
+                return True
+            problem = f"the host name {host} resolves to {address}, which is not this host"
+        if time.monotonic() > deadline:
+            raise RayftError(
+                f"server {member.server_id} cannot start: {problem}. Correct --server_id, the "
+                "coordination file, or the name's entry in DNS or /etc/hosts."
+            )
+        if problem != reported:
+            report(f"waiting for the address of server {member.server_id}: {problem}")
+            reported = problem
+        if stopped.wait(0.5):
+            return False
+
+
+def _can_bind(address: str) -> bool:
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as probe:
+            probe.bind((address, 0))
+    except OSError:
+        return False
+    return True
 
 
 def wait_for_head(head: Member, stopped: Any, report: Any, seconds: float = inf) -> bool:
@@ -423,7 +485,7 @@ def address_of(host: str) -> str:
     """The address that Ray's processes of a host use."""
     if is_loopback(host):
         return LOOPBACK
-    return _addresses(host)[0]
+    return _own_addresses.get(host) or _addresses(host)[0]
 
 
 def _addresses(host: str) -> list[str]:

@@ -43,8 +43,9 @@ def test_the_first_server_moves_to_another_address() -> None:
             rig[4].disk / "rayft" / "rayft_data",
             symlinks=True,
         )
-        name({1: 4, 2: 2, 3: 3})
         database.serve(rig[4], server=1)
+        database.commands[4].wait_for(f"db-1 resolves to {rig[1].address}, which is not this host")
+        name({1: 4, 2: 2, 3: 3})
         eventually(lambda: are_up(database, 1, 2, 3), "the server that moved is found", 120)
 
         for server in (2, 3):

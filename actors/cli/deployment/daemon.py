@@ -33,6 +33,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import psutil
+
 from rayft.actors.base.config import is_loopback, load_coordination
 from rayft.actors.cli.deployment import at_boot
 from rayft.actors.cli.deployment.host_probe import is_of_this_host
@@ -389,11 +391,11 @@ def _next_signal(seconds: float, wanted: set[signal.Signals]) -> tuple[int, int]
 def is_ray_stop(process: int) -> bool:
     """Whether a living process is the command ``ray stop``."""
     try:
-        words = Path(f"/proc/{process}/cmdline").read_bytes().split(b"\0")
-    except OSError:
+        words = psutil.Process(process).cmdline()
+    except psutil.Error:
         return False
     names = [os.path.basename(word) for word in words]
-    return b"stop" in names and (b"ray" in names or b"ray.scripts.scripts" in names)
+    return "stop" in names and ("ray" in names or "ray.scripts.scripts" in names)
 
 
 def _as_child_of_daemon() -> None:

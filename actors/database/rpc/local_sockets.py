@@ -17,12 +17,20 @@ import stat
 import tempfile
 from pathlib import Path
 
+from rayft.actors.base.socket_paths import socket_directory
+
 __all__ = ["database_name", "found_sockets", "port_of", "private_directory", "socket_path"]
+
+_LONGEST_SOCKET = "0123456789ab/65535-4194304"
 
 
 def private_directory() -> Path:
     """The directory for this user's sockets, which need not exist."""
-    return Path(tempfile.gettempdir()) / f"rayft-{_user()}"
+    name = f"rayft-{_user()}"
+    usual = Path(tempfile.gettempdir()).absolute()
+    place = socket_directory(len(f"/{name}/{_LONGEST_SOCKET}"))
+    # Programs with different temporary directories must not find each other's databases.
+    return place / (name if place == usual else f"{name}-{database_name(usual)}")
 
 
 def _user() -> int:

@@ -23,6 +23,7 @@ import msgspec
 
 from rayft.actors.base.errors import DirectoryRefused, RayftError
 from rayft.actors.base.open_directory import FILE_MODE
+from rayft.actors.base.socket_paths import socket_directory
 from rayft.actors.database.rpc.local_sockets import is_private
 from rayft.actors.database.storage.disk import make_directories
 
@@ -31,9 +32,6 @@ __all__ = ["Announcement", "ServedElsewhere", "Sharing", "announcement", "is_ser
 _FILE = "rayft.shared"  # it is overwritten, so no file of the user may have this name
 _FOLDER_PREFIX = "rayft-shared-"
 _SOCKET = "socket"
-# A socket's path has at most 103 bytes on macOS, and ours adds 29 to that of its place.
-_PLACE_BYTES_MAX = 70
-_SHORT_PLACE = "/tmp"  # noqa: S108  # ``mkdtemp`` makes a private folder there
 BACKLOG = 1_024
 _ONLY_READ = "To only read it, use read_only=True, or --access-mode read in the shell."
 
@@ -116,8 +114,7 @@ class Sharing:
     def listen(self) -> socket.socket:
         """Make a listening socket in place of the last one. Raises ``OSError``."""
         _remove_socket(self._path)
-        place = os.path.abspath(tempfile.gettempdir())
-        place = place if len(os.fsencode(place)) <= _PLACE_BYTES_MAX else _SHORT_PLACE
+        place = socket_directory(len(f"/{_FOLDER_PREFIX}12345678/{_SOCKET}"))
         self._path = os.path.join(tempfile.mkdtemp(prefix=_FOLDER_PREFIX, dir=place), _SOCKET)
         listening = socket.socket(socket.AF_UNIX)
         try:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import subprocess
 import tempfile
+import threading
 import tomllib
 from contextlib import nullcontext
 from pathlib import Path
@@ -15,6 +16,7 @@ import ray
 from packaging.requirements import Requirement
 
 from rayft.actors.base.config import Member
+from rayft.actors.base.errors import RayftError
 from rayft.actors.launch import ray_node
 from rayft.actors.launch.ray_node import RayNode
 
@@ -41,7 +43,7 @@ def test_no_host_is_given_up_after_a_long_partition(
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("RAY_AUTH_TOKEN", "a-token")
     monkeypatch.setenv("RAY_AUTH_MODE", "token")
-    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    monkeypatch.setattr(tempfile, "mkdtemp", lambda **_: str(tmp_path))
     monkeypatch.setattr(ray_node, "_set", lambda _: None)
     monkeypatch.setattr(subprocess, "Popen", start)
     head = Member(1, "10.0.0.1", 7001)
@@ -83,3 +85,46 @@ def test_a_head_at_another_address_is_another_one(monkeypatch: pytest.MonkeyPatc
     address[:] = ["10.0.0.9"]
     assert answers() and ray_node.answers(head)  # the former one, and whoever has the name now
     assert asked == [("10.0.0.1", 7001), ("10.0.0.9", 7001)]
+
+
+POD = Member(1, "rayft-1.rayft", 7001)
+FORMER_ADDRESS = "203.0.113.1"  # reserved for documentation, so no host has it
+
+
+@pytest.fixture
+def name_server(monkeypatch: pytest.MonkeyPatch) -> list[str]:
+    """Its next answers, of which "" is an unknown name. After those it gives the former address."""
+    answers: list[str] = []
+
+    def resolve(*_: object, **__: object) -> list[Any]:
+        if not (address := answers.pop(0) if answers else FORMER_ADDRESS):
+            raise socket.gaierror("unknown")
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", (address, 0))]
+
+    monkeypatch.setattr(socket, "getaddrinfo", resolve)
+    monkeypatch.setattr(ray_node, "_own_addresses", {})
+    return answers
+
+
+def test_a_new_pod_waits_for_its_name_and_keeps_its_address(name_server: list[str]) -> None:
+    name_server += ["", FORMER_ADDRESS, "127.0.0.1"]
+    reports: list[str] = []
+    assert ray_node.wait_for_own_address(POD, threading.Event(), reports.append)
+    assert "cannot be resolved" in reports[0]
+    assert f"resolves to {FORMER_ADDRESS}" in reports[1]
+    assert ray_node.address_of(POD.host) == "127.0.0.1"
+
+
+@pytest.mark.usefixtures("name_server")
+def test_the_wait_for_a_name_ends(monkeypatch: pytest.MonkeyPatch) -> None:
+    stopped = threading.Event()
+    assert not ray_node.wait_for_own_address(POD, stopped, lambda _: stopped.set())
+    monkeypatch.setattr(ray_node, "OWN_NAME_SECONDS_MAX", -1.0)
+    with pytest.raises(RayftError, match=r"is not this host\. Correct --server_id"):
+        ray_node.wait_for_own_address(POD, threading.Event(), print)
+
+
+def test_a_mac_is_told_which_loopback_address_it_lacks(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(ray_node, "LOOPBACK", FORMER_ADDRESS)
+    with pytest.raises(RayftError, match="ifconfig lo0 alias"):
+        ray_node.wait_for_own_address(Member(1, "localhost", 7001), threading.Event(), print)

@@ -1,0 +1,22 @@
+"""The directory for Unix sockets, whose paths must be far shorter than those of files."""
+
+from __future__ import annotations
+
+import os
+import sys
+import tempfile
+from pathlib import Path
+
+__all__ = ["socket_directory"]
+
+_PATH_BYTES_MAX = 107 if sys.platform == "linux" else 103
+_SHORT = Path("/tmp")  # noqa: S108  # callers make a folder of their own there
+
+
+def socket_directory(added_bytes: int) -> Path:
+    """The temporary directory, or ``/tmp`` if a path that is so much longer cannot be a socket's.
+
+    On macOS, the path of the temporary directory alone has 48 bytes.
+    """
+    usual = Path(tempfile.gettempdir()).absolute()
+    return usual if len(os.fsencode(usual)) + added_bytes <= _PATH_BYTES_MAX else _SHORT
