@@ -5,7 +5,7 @@ PYTHON ?= python
 # How long what runs for a while does so.
 SECONDS ?= 60
 
-.PHONY: verify fix reference test slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak bad-neighbours hosts screenshots bench stored
+.PHONY: verify fix reference test macos slow libraries conformance differential restricted both-ways referee fuzz fuzz-bolt simulate life mutations nemesis soak bad-neighbours hosts screenshots bench stored
 
 verify:
 	$(PYTHON) -m ruff format --check .
@@ -26,6 +26,14 @@ reference:
 # All that CI runs: the README's tests, and those marked "extended".
 test:
 	$(PYTHON) -m pytest -q -n 3 -m "not slow"
+
+# The README's tests on Linux, under an imitation of macOS (tests/macos). As there, a process may open
+# 256 files, and TMPDIR has 48 characters and leads through a link. TESTS: arguments for pytest.
+TESTS ?= -n 3
+macos:
+	top=$$(mktemp -d /tmp/macos-XXXXXXXXXXXXXXXXXXXXXXXXXXXXXXX) && trap 'rm -rf $$top' EXIT && \
+	mkdir -p $$top/private/var/T && ln -s private/var $$top/var && ulimit -S -n 256 && \
+	TMPDIR=$$top/var/T/ PYTHONPATH=$(CURDIR)/tests/macos $(PYTHON) -m pytest -q --assert=plain $(TESTS)
 
 # What takes too long for every commit.
 slow: libraries

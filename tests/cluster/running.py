@@ -30,7 +30,7 @@ from pathlib import Path
 from typing import IO, Any, TypeVar
 
 import neo4j
-import pytest
+import psutil
 from neo4j.exceptions import DriverError, Neo4jError
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -142,16 +142,13 @@ class Place:
     def processes(self, folder: str = "") -> dict[int, str]:
         """Living processes that run in the place, or in a folder of it: command line by id."""
         found, wanted = {}, self.path / folder
-        for entry in Path("/proc").iterdir():
-            if not entry.name.isdigit():
-                continue
+        for pid in psutil.pids():
             try:
-                where = Path(os.readlink(entry / "cwd"))
-                words = (entry / "cmdline").read_bytes()
-            except OSError:  # gone meanwhile, a zombie, or somebody else's
+                process = psutil.Process(pid)
+                if Path(process.cwd() or "/").is_relative_to(wanted):
+                    found[pid] = "".join(f"{word} " for word in process.cmdline())
+            except (OSError, psutil.Error):  # gone meanwhile, a zombie, or somebody else's
                 continue
-            if where == wanted or wanted in where.parents:
-                found[int(entry.name)] = words.replace(b"\0", b" ").decode(errors="replace")
         found.pop(os.getpid(), None)
         return found
 
@@ -381,9 +378,6 @@ class Cluster(Servers):
 
 
 def new_place() -> Place:
-    """Skips the test where processes cannot be found."""
-    if not Path("/proc/self/cwd").exists():
-        pytest.skip("finds its processes by /proc/<id>/cwd, which this system does not have")
     return Place()
 
 

@@ -26,7 +26,7 @@ exec "$@"
     ],
 )
 def test_a_start_on_a_full_disk(place: Place, words: list[str]) -> None:
-    if subprocess.run(["unshare", "--mount", "true"]).returncode:
+    if sys.platform != "linux" or subprocess.run(["unshare", "--mount", "true"]).returncode:
         pytest.skip("needs the right to mount a file system")
     place.data.mkdir()
     flags = [*write_configuration(place, free_ports(3)), f"--port={free_ports(3)}"]

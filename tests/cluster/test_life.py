@@ -35,6 +35,7 @@ def test_a_start_says_where_bolt_listens_who_leads_and_where_the_data_lies(
     cluster.command.wait_for(rf"^server {leader} leads \(term \d+\)")
 
 
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has such scores")
 def test_servers_and_gateways_are_ended_no_sooner_than_their_command(cluster: Cluster) -> None:
     """When memory runs out; Ray would have its workers ended before everything else."""
     found = {

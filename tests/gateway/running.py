@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, TypeVar
 
 import neo4j
+import psutil
 
 __all__ = ["ROOT", "GatewayProcess", "eventually"]
 
@@ -64,8 +65,7 @@ class GatewayProcess:
 
     def memory_bytes(self) -> int:
         """What the process holds now."""
-        status = Path(f"/proc/{self.process.pid}/status").read_text()
-        return int(status.partition("VmRSS:")[2].split()[0]) * 1024
+        return int(psutil.Process(self.process.pid).memory_info().rss)
 
     def __enter__(self) -> GatewayProcess:
         return self

@@ -64,7 +64,6 @@ class Wire:
         self._links: dict[tuple[int, int], Link] = {}
         self._under_way: list[tuple[float, int, int, bytes]] = []  # due, number, to host, packet
         self._count = 0
-        self._home = os.open("/proc/self/ns/net", os.O_RDONLY)
         self._libc = ctypes.CDLL(None, use_errno=True)
 
     def obey(self, command: dict[str, Any]) -> None:
@@ -81,6 +80,7 @@ class Wire:
             self._links = {(int(s), int(t)): Link(*rest) for s, t, *rest in command["links"]}
 
     def _open(self, namespace: str) -> int:
+        home = os.open("/proc/self/ns/net", os.O_RDONLY)
         there = os.open(f"/run/netns/{namespace}", os.O_RDONLY)
         try:
             self._enter(there)
@@ -89,7 +89,8 @@ class Wire:
             fcntl.ioctl(file, _TUNSETIFF, request)
             return file
         finally:
-            self._enter(self._home)
+            self._enter(home)
+            os.close(home)
             os.close(there)
 
     def _enter(self, namespace: int) -> None:

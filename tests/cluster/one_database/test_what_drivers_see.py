@@ -15,10 +15,12 @@ import signal
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Any
 
+import psutil
 import pytest
 from running import SERVERS, Cluster, eventually, values
 
@@ -293,13 +295,11 @@ def logged(cluster: Cluster, server: int, text: str) -> bool:
 def gateway_of(cluster: Cluster, server: int) -> int:
     """The process that listens on a server's Bolt port."""
     port = cluster.first_port + server - 1
-    lines = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
-    listening = [f[9] for f in lines if f[3] == "0A" and int(f[1].split(":")[1], 16) == port]
+    # psutil 6 has renamed this.
+    sockets = getattr(psutil.Process, "net_connections", None) or psutil.Process.connections
     for process in cluster.place.processes():
-        for link in Path(f"/proc/{process}/fd").iterdir():
-            try:
-                if os.readlink(link) in {f"socket:[{inode}]" for inode in listening}:
-                    return process
-            except OSError:
-                continue  # closed meanwhile
+        with suppress(psutil.Error):  # it has ended meanwhile
+            found = sockets(psutil.Process(process), "tcp4")
+            if any(one.status == psutil.CONN_LISTEN and one.laddr.port == port for one in found):
+                return process
     raise AssertionError(f"no process of the place listens on {port}")

@@ -18,6 +18,11 @@ def no_space(*_: object) -> int:
     raise OSError(28, "No space left on device")
 
 
+def fail_syncs(monkeypatch: pytest.MonkeyPatch, call_on_linux: str) -> None:
+    call = "fcntl.fcntl" if sys.platform == "darwin" else f"os.{call_on_linux}"
+    monkeypatch.setattr(call, no_space)
+
+
 def test_append_read_and_truncate(tmp_path: Path) -> None:
     disk = FileDisk(tmp_path)
     disk.make_directory("raft")
@@ -103,7 +108,7 @@ def test_a_full_disk_is_told(tmp_path: Path) -> None:
 def test_a_failing_sync_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file = FileDisk(tmp_path).append("f")
     file.write(b"x")
-    monkeypatch.setattr(os, "fdatasync", no_space)
+    fail_syncs(monkeypatch, "fdatasync")
     with pytest.raises(DiskFailure, match="sync failed"):
         file.sync()
     file.close()
@@ -112,7 +117,7 @@ def test_a_failing_sync_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
 def test_a_failing_directory_sync_is_told(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     disk = FileDisk(tmp_path)
     disk.append("f").close()
-    monkeypatch.setattr(os, "fsync", no_space)
+    fail_syncs(monkeypatch, "fsync")
     for change in (
         lambda: disk.append("new"),
         lambda: disk.rename("f", "g"),
