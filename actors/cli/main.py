@@ -226,24 +226,8 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
         if plan.mode == "one":
             head = plan.coordination.members[0]
             member = plan.servers[0].member
-            directory = plan.servers[0].directory.parent / "ray"
-            if not ray_node.wait_for_own_address(member, stopped, report):
+            if (node := _start_node(plan, stopped)) is None:
                 return end
-            patience = _patience_with_head(plan)
-            if member == head or (
-                patience and ray_node.wait_for_head(head, stopped, report, patience)
-            ):
-                node = ray_node.RayNode.start(member, head, directory)
-            elif stopped.is_set():
-                return end
-            else:
-                report(
-                    f"server {head.server_id}'s host does not answer: this one runs a Ray of its "
-                    "own, and joins that host's Ray again when it is restarted"
-                )
-                directory = directory.with_name("ray_apart")
-                shutil.rmtree(directory, ignore_errors=True)
-                node = ray_node.RayNode.start(member, member, directory)
             nodes = {member.server_id: node.node_id}
         elif embedded:
             ray_node.start_embedded(len(plan.servers))
@@ -276,6 +260,30 @@ def launch(plan: LaunchPlan, shutdown: Shutdown) -> End:
         report("Ray has ended on this host")
     report("starting anew ..." if end in _ANEW else "stopped")
     return end
+
+
+def _start_node(plan: LaunchPlan, stopped: threading.Event) -> RayNode | None:
+    """Start the Ray node of this host's one server. Returns None if stopped while it waits."""
+    from rayft.actors.launch import ray_node
+
+    head, member = plan.coordination.members[0], plan.servers[0].member
+    directory = plan.servers[0].directory.parent / "ray"
+    if not ray_node.wait_for_own_address(member, stopped, report):
+        return None
+    patience = _patience_with_head(plan)
+    if member == head or (patience and ray_node.wait_for_head(head, stopped, report, patience)):
+        node = ray_node.RayNode.start(member, head, directory)
+    elif stopped.is_set():
+        return None
+    else:
+        report(
+            f"server {head.server_id}'s host does not answer: this one runs a Ray of its "
+            "own, and joins that host's Ray again when it is restarted"
+        )
+        directory = directory.with_name("ray_apart")
+        shutil.rmtree(directory, ignore_errors=True)
+        node = ray_node.RayNode.start(member, member, directory)
+    return node
 
 
 def _is_embedded(plan: LaunchPlan) -> bool:
