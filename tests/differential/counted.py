@@ -196,8 +196,8 @@ def _bag(rows: Any) -> Counter[str]:
 
 
 def _transaction(engine: Engine, root: Root, chunk_rows: int = 2048) -> Transaction:
-    ids, limits = IdAllocator(root.next_node_id, root.next_relationship_id), QueryLimits()
-    limits.chunk_rows = chunk_rows
+    ids = IdAllocator(root.next_node_id, root.next_relationship_id)
+    limits = QueryLimits(chunk_rows=chunk_rows)
     return Transaction(
         engine, root.fork(), ids, now=_NOW, random=Random(0), limits=limits, explicit=True
     )

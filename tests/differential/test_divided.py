@@ -70,7 +70,7 @@ def check_seed(seed):
         way = random.choice(WAYS)
         root, limits = roots[way.indexes], QueryLimits(chunk_rows=way.chunk_rows)
         if random.random() < 0.3:
-            limits.restrictions = _restrictions(random)
+            limits = QueryLimits(chunk_rows=way.chunk_rows, restrictions=_restrictions(random))
         with _engine_of(way, seed) as engine:
             whole, _ = _answer(engine, root, text, limits)
             asked = f"{PARALLEL}PROFILE {text}"
