@@ -18,6 +18,7 @@ from rayft.graph.library.memgraph.procedures import HIDDEN, MEMGRAPH_PROCEDURES
 from rayft.graph.library.procedures.branch_procedures import BRANCH_PROCEDURES
 from rayft.graph.library.procedures.built_in import BUILT_IN, components_25
 from rayft.graph.library.procedures.bulk_procedures import BULK_PROCEDURES
+from rayft.graph.library.procedures.bulk_reads import BULK_READS
 from rayft.graph.library.procedures.cdc_procedures import CHANGE_PROCEDURES
 from rayft.graph.library.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
 from rayft.graph.library.procedures.load_csv import LOAD_CSV
@@ -54,6 +55,7 @@ def procedure_library(
         **CHANGE_PROCEDURES,
         **BRANCH_PROCEDURES,
         **BULK_PROCEDURES,
+        **BULK_READS,
         **MEMGRAPH_PROCEDURES,
         **algorithms,
         **gds_procedures(),

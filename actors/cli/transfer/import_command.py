@@ -42,6 +42,8 @@ from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.importer import SHOWN_MAX, Importer, Report, check
 from rayft.actors.tools.transfer.mapping.options import ID_TYPES, Options
 from rayft.actors.tools.transfer.plan import SKIPPED_MAX, Plan, carried_out, goes_on, import_rows
+from rayft.actors.tools.transfer.refresh.run import RefreshOptions, refresh_plan
+from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX
 from rayft.actors.tools.transfer.script_runner import check_script
 from rayft.actors.tools.transfer.tables.csv_dialects import DIALECTS
 from rayft.actors.tools.transfer.unfinished import forget_all, id_at_start, undo_all, unfinished
@@ -165,7 +167,27 @@ class _Command(click.Command):
     show_default=True,
     help="How many rows may be left out before the import stops.",
 )
-@click.option("--check-only", is_flag=True, help="Read all files, and import nothing.")
+@click.option(
+    "--refresh",
+    is_flag=True,
+    help="Make the tables' labels and types equal to them: also delete what they no longer have.",
+)
+@click.option(
+    "--max-removed",
+    type=click.FloatRange(0, 1),
+    metavar="FRACTION",
+    default=REMOVED_FRACTION_MAX,
+    show_default=True,
+    help="How much of a label or type a refresh may delete.",
+)
+@click.option(
+    "--skip-missing-nodes",
+    is_flag=True,
+    help="Let a refresh leave out the relationships that lack a node.",
+)
+@click.option(
+    "--check-only", is_flag=True, help="Read all files, and import nothing. Also --dry-run."
+)
 @click.option("--undo", is_flag=True, help="Delete what interrupted imports have created.")
 @click.option(
     "--forget",
@@ -192,6 +214,7 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     rayft import shop/                   a folder of tables, or an export
     rayft import shop/ --save-mapping shop.yaml
     rayft import --mapping shop.yaml
+    rayft import --mapping shop.yaml --refresh --dry-run
     rayft import --nodes Person=people.csv --id email
     rayft import --nodes Person=people.csv --relationships KNOWS=knows.csv --from a --to b
     rayft import neo4j://old-host --source-username neo4j
@@ -204,8 +227,10 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     if not (files or flags["nodes"] or flags["relationships"] or flags["mapping"] or cleans):
         raise click.UsageError("Name files to import.")
     source = _source_address(files, flags, options)
+    _check_refresh(flags, copies=bool(source))
     with _failures(), ExitStack() as stack:
-        cluster = _cluster(stack, address, database, optional=bool(only_reads))
+        optional = bool(only_reads) and not flags["refresh"]
+        cluster = _cluster(stack, address, database, writes=not only_reads, optional=optional)
         nested = stores_nested(cluster)
         found, saved = open_files(() if source else files, flags, options, nested)
         if cluster and cleans and not only_reads:
@@ -217,6 +242,9 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
         plan = make_plan(found, saved, options, cluster, append=flags["append"])
         if flags["save_mapping"]:
             save_plan(plan, flags["save_mapping"])
+        if cluster and flags["refresh"]:
+            _refresh(cluster, plan, flags)
+            return
         if flags["check_only"]:
             for path in found.scripts:
                 check_script(path, flags["encoding"])
@@ -262,10 +290,10 @@ def _source_address(
 
 
 def _cluster(
-    stack: ExitStack, address: str, database: str | None, *, optional: bool
+    stack: ExitStack, address: str, database: str | None, *, writes: bool, optional: bool
 ) -> Cluster | None:
     try:
-        driver = stack.enter_context(connected(served(address, writes=not optional)))
+        driver = stack.enter_context(connected(served(address, writes=writes)))
         return Cluster(driver, database)
     except Failed:
         if not optional:
@@ -279,6 +307,29 @@ def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
     tolerance = flags["bad_tolerance"]
     with carried_out(cluster, plan, rows_bar, skipped_max=tolerance, confirm=ask) as report:
         _finish(report)
+
+
+def _check_refresh(flags: dict[str, Any], *, copies: bool) -> None:
+    if not flags["refresh"]:
+        if flags["skip_missing_nodes"] or flags["max_removed"] != REMOVED_FRACTION_MAX:
+            raise click.UsageError("--max-removed and --skip-missing-nodes need --refresh.")
+    elif copies:
+        raise click.UsageError("--refresh takes tables, and no running database.")
+    elif flags["append"] or flags["save_mapping"] or flags["bad_tolerance"] not in (0, SKIPPED_MAX):
+        raise click.UsageError("--refresh takes no --append, --save-mapping or --bad-tolerance.")
+
+
+def _refresh(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:
+    options = RefreshOptions(
+        flags["check_only"], flags["max_removed"], flags["skip_missing_nodes"], has_flags=True
+    )
+    if not (flags["yes"] or options.dry_run):
+        confirm(plan)
+    with rows_bar(plan.row_count) as progress:
+        summary = refresh_plan(cluster, plan, options, progress)
+    click.echo(str(summary))
+    if summary.problems:
+        raise click.exceptions.Exit(NOT_DONE_STATUS)
 
 
 def _copy(

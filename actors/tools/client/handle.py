@@ -52,6 +52,7 @@ from rayft.actors.tools.client.feedback import with_feedback
 from rayft.actors.tools.client.graph_methods import GraphMethods
 from rayft.actors.tools.client.handle_result import Record, Result
 from rayft.actors.tools.client.query_runner import Options, QueryRunner, retry_pauses
+from rayft.actors.tools.client.refresh_methods import End, RefreshMethods
 from rayft.actors.tools.client.server_methods import ServerMethods
 from rayft.actors.tools.client.transaction import Transaction
 from rayft.actors.tools.data_frames.frame import Frame
@@ -77,11 +78,9 @@ RETURN nodes, relationships
 T = TypeVar("T")
 P = ParamSpec("P")
 D = TypeVar("D", bound="Database")
-# The nodes at one end of relationships: a label, and a column, columns, or columns by property.
-End = tuple[str, str | Sequence[str] | Mapping[str, str]]
 
 
-class Database(GraphMethods, ServerMethods):
+class Database(GraphMethods, RefreshMethods, ServerMethods):
     """A handle to a running database, as ``connect`` and ``open`` return it.
 
     Threads may share a handle. It can be passed to Ray's tasks and actors, which then open
@@ -375,8 +374,9 @@ class Database(GraphMethods, ServerMethods):
             db.import_nodes(people, "Person", key="email")
 
         Args:
-            frame: a list of dictionaries, or a frame of pandas, polars (also a lazy one) or Arrow.
-                A named index counts as a column. A missing value is no property.
+            frame: a list of dictionaries, a frame of pandas, polars (also a lazy one) or Arrow, or
+                a Dataset of Ray Data, whose blocks this process fetches. A named index counts as a
+                column. A missing value is no property.
             label: one, or several. Nodes are found again by the first.
             key: the column or columns that identify a node. They get a uniqueness constraint, and
                 a row whose node exists updates it. Without a key, a row adds nothing if the graph

@@ -24,6 +24,7 @@ from rayft.actors.tools.client.parameters import ParameterError
 from rayft.actors.tools.client.schema import Schema
 from rayft.actors.tools.data_frames.extras import MissingPackageError
 from rayft.actors.tools.data_frames.frame import FrameError
+from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.graph.values import Node, Path, Relationship
 
 __all__ = [
@@ -42,6 +43,7 @@ __all__ = [
     "QueryError",
     "RayftError",
     "Record",
+    "RefreshSummary",
     "Relationship",
     "Result",
     "ResultError",

@@ -7,10 +7,12 @@ before a program has passed one of its frames.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 from functools import lru_cache, partial
+from itertools import accumulate, chain
 from typing import Any, Final
 
 import numpy as np
@@ -26,6 +28,7 @@ from rayft.actors.tools.data_frames.arrow_values import (
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.typed_cells import TypedCells, pandas_vector
 from rayft.graph.errors import GraphError
+from rayft.graph.values.vector import Vector
 
 __all__ = ["Frame", "FrameError", "cell_value", "is_frame", "series_values"]
 
@@ -60,6 +63,8 @@ class Frame:
     @classmethod
     def of(cls, frame: Any) -> Frame:
         """Wrap a frame, computing a lazy one. Raises ``FrameError`` for any other object."""
+        if _library(frame, ("ray.Dataset",)):
+            return cls._of_blocks(frame.iter_batches(batch_size=None, batch_format="pyarrow"))
         library = _library(frame, _FRAME_CLASSES)
         if library == "pandas":
             columns, count = _pandas_columns(frame), len(frame)
@@ -86,6 +91,14 @@ class Frame:
                 f"several columns are called {twice[0]!r}; rename all but one. Nothing was written."
             )
         return cls(dict(columns), count)
+
+    @classmethod
+    def _of_blocks(cls, blocks: Iterable[Any]) -> Frame:
+        """The blocks of a Dataset as one frame. Each keeps its own columns and types."""
+        frames = [cls.of(block) for block in blocks if block.num_rows]
+        starts = [0, *accumulate(frame.row_count for frame in frames)]
+        names = dict.fromkeys(name for frame in frames for name in frame.readers)
+        return cls({n: partial(_block_values, frames, starts, n) for n in names}, starts[-1])
 
     def with_columns(self, columns: Mapping[str, Sequence[Any]]) -> Frame:
         """This frame with columns of Python values, which replace those of the same names."""
@@ -149,6 +162,21 @@ def _listed_values(cells: Sequence[Any], start: int, stop: int) -> Sequence[Any]
     if isinstance(cells, TypedCells):
         return TypedCells(cells.vector.slice(start, stop))
     return list(cells[start:stop])
+
+
+def _block_values(
+    frames: list[Frame], starts: list[int], name: str, start: int, stop: int
+) -> Sequence[Any]:
+    parts: list[Sequence[Any]] = []
+    for number in range(bisect_right(starts, start) - 1, bisect_left(starts, stop, hi=len(frames))):
+        frame, offset = frames[number], starts[number]
+        first, last = max(start - offset, 0), min(stop - offset, frame.row_count)
+        read = frame.readers.get(name)
+        parts.append(read(first, last) if read else [None] * (last - first))
+    vectors = [part.vector for part in parts if isinstance(part, TypedCells)]
+    if len(vectors) == len(parts) and len({vector.kind for vector in vectors}) == 1:
+        return TypedCells(Vector.concat(vectors))
+    return list(chain(*parts))
 
 
 def _dictionary_columns(rows: list[Any]) -> Columns:

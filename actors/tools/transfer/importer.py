@@ -45,7 +45,17 @@ from rayft.graph.storage.write_set import WriteSet
 from rayft.graph.storage.write_set_codec import encode
 from rayft.graph.values.vector import IntArray
 
-__all__ = ["SHOWN_MAX", "Importer", "Report", "check"]
+__all__ = [
+    "BATCH_BYTES",
+    "OF_ROWS",
+    "SHOWN_MAX",
+    "Importer",
+    "Report",
+    "check",
+    "distinct_nodes",
+    "not_found",
+    "with_ends",
+]
 
 # Larger batches are halved: other clients wait while one is written.
 BATCH_BYTES: Final = 4 * 2**20
@@ -76,7 +86,7 @@ _RECORD: Final = """
 MATCH (p:RayftImport {import: $import, phase: $phase, place: $place}) RETURN p.first
 """
 # Errors that a row can cause. Others would meet every row.
-_OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
+OF_ROWS: Final = ("Neo.ClientError.Schema.", "Neo.ClientError.Statement.")
 # Errors that a batch can cause by being larger than usual: a trigger's limits, and a quota.
 _OF_SIZE: Final = (
     "Neo.ClientError.Transaction.TransactionHookFailed",
@@ -197,9 +207,9 @@ class Importer:
         ((self._token,),) = self._cluster.run(_BEGIN, start)
         with IdTable() as table:
             nodes = chain.from_iterable(source.nodes() for source in sources)
-            self._phase(_NODES, _distinct_nodes(nodes, table) if tracks_ids else nodes, table)
+            self._phase(_NODES, distinct_nodes(nodes, table) if tracks_ids else nodes, table)
             rows = chain.from_iterable(source.relationships() for source in sources)
-            self._phase(_RELATIONSHIPS, _with_ends(rows, table), table)
+            self._phase(_RELATIONSHIPS, with_ends(rows, table), table)
         return self.report
 
     @property
@@ -295,7 +305,7 @@ class Importer:
             statement = _WRITE.format(procedure=MERGE_ROWS if merged else CREATE_ROWS)
             answer = self._cluster.run(statement, {"record": record, "rows": data}, name)
         except (Neo4jError, GraphError) as error:  # the latter: a value that cannot be written
-            codes = (*_OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else _OF_ROWS
+            codes = (*OF_ROWS, *_OF_SIZE) if stop - start > BLOCK_ROWS else OF_ROWS
             if isinstance(error, Neo4jError) and not (error.code or "").startswith(codes):
                 raise
             if stop - start > 1:
@@ -341,18 +351,18 @@ def check(sources: Sequence[Source], database: Database | None) -> Report:
         return work.matches.ids, len(batch) - len(work.lost) - old
 
     with IdTable() as table:
-        for batch in _distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
+        for batch in distinct_nodes(chain.from_iterable(s.nodes() for s in sources), table):
             ids, new = counted(batch)
             report.nodes += new
             # New nodes get ids that no node of a graph has.
             table.add_graph_ids(np.where(ids < 0, 2**48 + table.known + np.arange(len(ids)), ids))
-        for batch in _with_ends(chain.from_iterable(s.relationships() for s in sources), table):
+        for batch in with_ends(chain.from_iterable(s.relationships() for s in sources), table):
             if batch.matching is not Matching.REMOVE:
                 report.relationships += counted(batch)[1]
     return report
 
 
-def _distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+def distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
     """Yield batches of nodes without the rows whose id the import has seen before."""
     number = 0
     for batch in batches:
@@ -370,7 +380,7 @@ def _distinct_nodes(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]
         yield replace(batch, skipped=skipped)
 
 
-def _with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
+def with_ends(batches: Iterable[Batch], table: IdTable) -> Iterator[Batch]:
     for batch in batches:
         ends = [
             np.array(keys.values) if keys.space == GRAPH_IDS else table.find(keys)
@@ -392,12 +402,12 @@ def _looked_up(batch: Batch, existing: Existing | None, report: Report) -> _Work
             # The foreign key of a row that was left out must not go to another node with its id.
             ids[np.isin(batch.lines, report.left_out[batch.file])] = NOWHERE
         for row in np.flatnonzero(ids < 0).tolist():
-            work.lost.setdefault(row, _not_found(keys, row, ids[row] == SEVERAL))
+            work.lost.setdefault(row, not_found(keys, row, ids[row] == SEVERAL))
     work.lost = {} if batch.matching is Matching.REMOVE else dict(sorted(work.lost.items()))
     if existing and len(batch):
         work.matches = existing.matches(batch)
     for row in np.flatnonzero(work.matches.ids == SEVERAL).tolist():
-        work.lost[row] = _not_found(batch.keys[0], row, True)
+        work.lost[row] = not_found(batch.keys[0], row, True)
     work.batch = replace(batch, keys=())
     return work
 
@@ -430,7 +440,7 @@ def _shown(keys: Keys, row: int) -> str:
     return ", ".join(map(repr, keys.text(row).split(KEY_SEPARATOR)))
 
 
-def _not_found(keys: Keys, row: int, several: bool) -> str:
+def not_found(keys: Keys, row: int, several: bool) -> str:
     where = f" in the id space {keys.space}" if keys.space else ""
     return f"{'several nodes have' if several else 'no node has'} the id {_shown(keys, row)}{where}"
 

@@ -7,7 +7,16 @@ from typing import Final
 
 from rayft.actors.tools.transfer.cluster import Database
 
-__all__ = ["Undone", "forget", "forget_all", "id_at_start", "undo_all", "unfinished"]
+__all__ = [
+    "DELETE_NODES",
+    "DELETE_RELATIONSHIPS",
+    "Undone",
+    "forget",
+    "forget_all",
+    "id_at_start",
+    "undo_all",
+    "unfinished",
+]
 
 _STEP: Final = 10_000  # nodes or relationships that are deleted together
 
@@ -20,10 +29,9 @@ MATCH (p:RayftImport) WHERE p.first IS NOT NULL AND (p.phase = 1 OR p.merged)
 RETURN p.phase, p.first, coalesce(p.made, p.count), coalesce(p.found + p.replaced, 0)
 """
 _SCRIPTS: Final = "MATCH (p:RayftImport {phase: 3}) WHERE p.done > 0 RETURN p.files, p.done"
-_DELETE: Final = {
-    1: "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE n",
-    2: "UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i DELETE r",
-}
+DELETE_NODES: Final = "UNWIND $ids AS i MATCH (n) WHERE id(n) = i DETACH DELETE n"
+DELETE_RELATIONSHIPS: Final = "UNWIND $ids AS i MATCH ()-[r]->() WHERE id(r) = i DELETE r"
+_DELETE: Final = {1: DELETE_NODES, 2: DELETE_RELATIONSHIPS}
 _START: Final = "MATCH (p:RayftImport {import: $import, phase: 0}) RETURN id(p)"
 _FORGET: Final = "MATCH (p:RayftImport {import: $import}) DELETE p"
 _FORGET_ALL: Final = "MATCH (p:RayftImport) DELETE p"

@@ -35,7 +35,15 @@ from rayft.graph.storage.write_set_codec import ByteReader, decode, write_vector
 from rayft.graph.values.semantics import rank_of
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
-__all__ = ["BULK_PROCEDURES", "CREATE_ROWS", "FIND_NODES", "MERGE_ROWS", "SEVERAL", "encode_column"]
+__all__ = [
+    "BULK_PROCEDURES",
+    "CREATE_ROWS",
+    "FIND_NODES",
+    "MERGE_ROWS",
+    "SEVERAL",
+    "decoded_column",
+    "encode_column",
+]
 
 CREATE_ROWS: Final = "rayft.import.create"
 MERGE_ROWS: Final = "rayft.import.merge"
@@ -159,7 +167,8 @@ def encode_column(keys: Vector) -> bytes:
     return bytes(out)
 
 
-def _decoded_column(data: Any) -> Vector:
+def decoded_column(procedure: str, data: Any) -> Vector:
+    """The inverse of ``encode_column``, for an argument of a procedure."""
     keys = None
     if isinstance(data, bytes):
         reader = ByteReader(data, 0, len(data))
@@ -168,7 +177,7 @@ def _decoded_column(data: Any) -> Vector:
             if data[4:6] in (bytes([Kind.INT, 0]), bytes([Kind.STRING, 0])) and count:
                 keys = reader.vector(count)
     if keys is None:
-        raise CypherArgumentError(f"{FIND_NODES} takes the bytes of a column of integers or text.")
+        raise CypherArgumentError(f"{procedure} takes the bytes of a column of integers or text.")
     return keys
 
 
@@ -178,7 +187,7 @@ def _find(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
     An import takes ``5`` and ``'5'`` for one key, so it has to ask for both in an index of both.
     """
     label, key, data = arguments
-    keys, root = _decoded_column(data), call.root
+    keys, root = decoded_column(FIND_NODES, data), call.root
     index = None if label is None or key is None else root.find_index(label, (key,))
     if index is None or not _ranks(call, index) <= {rank_of(keys.data.item(0))}:
         yield Chunk({"ids": Vector.objects([None])}, 1)

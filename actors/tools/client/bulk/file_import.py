@@ -11,7 +11,7 @@ import re
 import warnings
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -33,9 +33,11 @@ from rayft.actors.tools.transfer.plan import (
     propose_for,
     saved_proposal,
 )
+from rayft.actors.tools.transfer.refresh.run import RefreshOptions, refresh_plan
+from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.actors.tools.transfer.unfinished import forget_all, undo_all
 
-__all__ = ["import_files"]
+__all__ = ["import_files", "refresh_files"]
 
 _OPTIONS: Final = asdict(Options())
 _DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
@@ -47,6 +49,7 @@ _DEFAULTS: Final[dict[str, Any]] = _OPTIONS | {
     "undo": False,
     "forget": False,
 }
+_OF_FILES: Final = ("nodes", "relationships", "mapping")
 _RENAMED: Final = {"from": "start", "to": "end"}
 _FLAG: Final = re.compile(r"(?:rayft import )?(?<![^\s(])--([a-z][a-z-]*)")
 
@@ -56,16 +59,10 @@ def import_files(
 ) -> FileImportSummary:
     """Import files and folders, for ``Database.import_files``."""
     arguments = _DEFAULTS | {name: _checked(name, value) for name, value in given.items()}
-    has_files = paths or any(arguments[name] for name in ("nodes", "relationships", "mapping"))
+    has_files = paths or any(arguments[name] for name in _OF_FILES)
     if not (has_files or arguments["undo"] or arguments["forget"]):
         raise TypeError("import_files needs files or folders")
-    try:
-        options = Options(**{name: arguments[name] for name in _OPTIONS}).checked()
-    except ValueError as error:
-        raise FrameError(_reworded(str(error))) from None
-    files, database = [Path(path).expanduser() for path in paths], BatchWriter(runner)
-    if missing := [file for file in files if not file.exists()]:
-        raise FrameError(f"{missing[0]} does not exist. Nothing was written.")
+    options, files, database = _options(arguments), _existing(paths), BatchWriter(runner)
     try:
         lines = _clean(database, arguments)
         if not has_files:
@@ -89,6 +86,45 @@ def import_files(
     skipped = report.skipped_count - report.skipped_references
     text = "\n".join([*lines, *report.summary(), *problems])
     return FileImportSummary(report.nodes, report.relationships, report.existing, skipped, text)
+
+
+def refresh_files(
+    runner: QueryRunner,
+    paths: Sequence[str | os.PathLike[str]],
+    given: Mapping[str, Any],
+    guards: RefreshOptions,
+) -> RefreshSummary:
+    """Refresh from files and folders, for ``Database.refresh_files``."""
+    known = sorted((*_OPTIONS, *_OF_FILES))
+    if unknown := [name for name in given if name not in known]:
+        raise TypeError(f"refresh_files has no option {unknown[0]}; it has {', '.join(known)}")
+    arguments = _DEFAULTS | {name: _checked(name, value) for name, value in given.items()}
+    if not (paths or any(arguments[name] for name in _OF_FILES)):
+        raise TypeError("refresh_files needs files or folders")
+    options, files, database = _options(arguments), _existing(paths), BatchWriter(runner)
+    try:
+        plan = _plan(database, files, options, arguments)
+        with notebook_progress(plan.row_count) as progress:
+            summary = refresh_plan(database, plan, guards, progress)
+    except Refusal as refusal:
+        raise refusal.error from None
+    except (FileProblem, ImportStopped, OSError) as error:
+        raise FrameError(_reworded(str(error))) from None
+    return replace(summary, notes=tuple(map(_reworded, plan.notes)))
+
+
+def _options(arguments: Mapping[str, Any]) -> Options:
+    try:
+        return Options(**{name: arguments[name] for name in _OPTIONS}).checked()
+    except ValueError as error:
+        raise FrameError(_reworded(str(error))) from None
+
+
+def _existing(paths: Sequence[str | os.PathLike[str]]) -> list[Path]:
+    files = [Path(path).expanduser() for path in paths]
+    if missing := [file for file in files if not file.exists()]:
+        raise FrameError(f"{missing[0]} does not exist. Nothing was written.")
+    return files
 
 
 _INTERRUPTED: Final = (

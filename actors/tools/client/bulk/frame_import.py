@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
+from dataclasses import replace
 from typing import Any, Final
 
 import numpy as np
@@ -33,7 +34,10 @@ from rayft.actors.tools.transfer.entity_batches import (
 )
 from rayft.actors.tools.transfer.existing import SEVERAL, Existing
 from rayft.actors.tools.transfer.id_table import NOWHERE
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
+from rayft.actors.tools.transfer.refresh.run import RefreshOptions, refresh_tables
+from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.actors.tools.transfer.table_import import import_tables, unique_keys
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
 from rayft.actors.tools.transfer.tables.frame_tables import FrameTable, plain_cells
@@ -43,7 +47,13 @@ from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
-__all__ = ["import_networkx", "import_nodes", "import_relationships"]
+__all__ = [
+    "import_networkx",
+    "import_nodes",
+    "import_relationships",
+    "refresh_nodes",
+    "refresh_relationships",
+]
 
 _EXACT_FLOAT_MAX: Final = 2**53
 _EXAMPLES_MAX: Final = 3
@@ -60,18 +70,39 @@ def import_nodes(
     runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, append: bool
 ) -> ImportSummary:
     """Import the rows of a frame as nodes, for ``Database.import_nodes``."""
-    frame = _KeyedFrame(source)
-    labels = (label,) if isinstance(label, str) else tuple(label)
-    _check_names("label", labels)
+    frame, labels = _KeyedFrame(source), _labels(label)
     if frame.is_blank:
         return ImportSummary()
-    columns = frame.keys(key)
-    frame.refuse_gaps(columns, "Drop these rows first")
-    frame.refuse_repeats(columns)
-    mapping = TableMapping(labels=labels, key=columns, columns=frame.columns())
+    mapping = _node_mapping(frame, labels, key)
     with _database(runner) as database:
         table = frame.table(stores_nested(database))
         return _import(database, [(table, mapping)], append, tracks_ids=False)
+
+
+def refresh_nodes(
+    runner: QueryRunner, source: Any, label: str | Sequence[str], key: Any, options: RefreshOptions
+) -> RefreshSummary:
+    """Make a label equal to the rows of a frame, for ``Database.refresh_nodes``."""
+    frame = _KeyedFrame(source)
+    mapping = _node_mapping(frame, _labels(label), key)
+    if not mapping.key:
+        raise _refused("key must name the column or columns that identify a node")
+    with _database(runner) as database, notebook_progress(frame.row_count) as progress:
+        table = MappedTable(frame.table(stores_nested(database)), mapping)
+        return refresh_tables(database, [table], options, progress, tracks_ids=False)
+
+
+def _labels(label: str | Sequence[str]) -> tuple[str, ...]:
+    labels = (label,) if isinstance(label, str) else tuple(label)
+    _check_names("label", labels)
+    return labels
+
+
+def _node_mapping(frame: _KeyedFrame, labels: tuple[str, ...], key: Any) -> TableMapping:
+    columns = frame.keys(key)
+    frame.refuse_gaps(columns, "Drop these rows first")
+    frame.refuse_repeats(columns)
+    return TableMapping(labels=labels, key=columns, columns=frame.columns())
 
 
 def import_relationships(
@@ -84,34 +115,69 @@ def import_relationships(
     append: bool,
 ) -> ImportSummary:
     """Import the rows of a frame as relationships, for ``Database.import_relationships``."""
-    if missing_nodes not in _MISSING_NODES:
-        raise _refused(f"missing_nodes is 'raise', 'create' or 'skip', not {missing_nodes!r}")
-    _check_names("type", [kind])
+    _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source)
     if frame.is_blank:
         return ImportSummary()
+    with _database(runner) as database:
+        table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
+        report = _import(database, [(table, mapping)], append)
+    created = report.relationships_created  # its ``matched`` also counts the ends that were found
+    return ImportSummary(report.nodes_created, created, count - created, frame.row_count - count)
+
+
+def refresh_relationships(
+    runner: QueryRunner,
+    source: Any,
+    kind: str,
+    ends: tuple[Any, Any],
+    key: Any,
+    missing_nodes: str,
+    options: RefreshOptions,
+) -> RefreshSummary:
+    """Make a type equal to the rows of a frame, for ``Database.refresh_relationships``."""
+    _check_relationships(kind, missing_nodes)
+    frame = _KeyedFrame(source)
+    with _database(runner) as database, notebook_progress(frame.row_count) as progress:
+        table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
+        summary = refresh_tables(database, [MappedTable(table, mapping)], options, progress)
+    return replace(summary, skipped=frame.row_count - count)
+
+
+def _check_relationships(kind: str, missing_nodes: str) -> None:
+    if missing_nodes not in _MISSING_NODES:
+        raise _refused(f"missing_nodes is 'raise', 'create' or 'skip', not {missing_nodes!r}")
+    _check_names("type", [kind])
+
+
+def _relationship_table(
+    database: Database,
+    frame: _KeyedFrame,
+    kind: str,
+    ends: tuple[Any, Any],
+    key: Any,
+    missing_nodes: str,
+) -> tuple[Table, TableMapping, int]:
+    """The table and the mapping of a frame's relationships, and how many rows are not skipped."""
     columns = frame.keys(key)
     frame.refuse_gaps(columns, "Drop these rows first")
-    with _database(runner) as database:
-        start, end = (_reference(database, frame, one, missing_nodes == "create") for one in ends)
-        if columns:
-            frame.refuse_repeats(tuple(dict.fromkeys((*start.columns, *end.columns, *columns))))
-        named, kept = (*start.columns, *end.columns), np.ones(frame.row_count, np.bool_)
-        if missing_nodes == "create":
-            frame.refuse_gaps(named, _SKIP)
-        else:
-            ids = [_node_of_each_row(database, frame, one, missing_nodes) for one in (start, end)]
-            kept = (ids[0] >= 0) & (ids[1] >= 0)
-            frame.replace_ends((start, end), ids)
-            start, end = (Reference((name,), space=GRAPH_IDS) for name in (_START, _END))
-            columns = columns and (_START, _END, *(name for name in columns if name not in named))
-        typed = frame.columns(unstored=(*start.columns, *end.columns))
-        mapping = TableMapping(type=kind, key=columns, start=start, end=end, columns=typed)
-        table = frame.table(stores_nested(database), None if kept.all() else kept)
-        report = _import(database, [(table, mapping)], append)
-    count = int(np.count_nonzero(kept))  # the pipeline also counts the ends that it has found
-    created = report.relationships_created
-    return ImportSummary(report.nodes_created, created, count - created, frame.row_count - count)
+    start, end = (_reference(database, frame, one, missing_nodes == "create") for one in ends)
+    if columns:
+        frame.refuse_repeats(tuple(dict.fromkeys((*start.columns, *end.columns, *columns))))
+    named, kept = (*start.columns, *end.columns), np.ones(frame.row_count, np.bool_)
+    if missing_nodes == "create":
+        frame.refuse_gaps(named, _SKIP)
+    else:
+        ids = [_node_of_each_row(database, frame, one, missing_nodes) for one in (start, end)]
+        kept = (ids[0] >= 0) & (ids[1] >= 0)
+        frame.replace_ends((start, end), ids)
+        start = Reference((_START,), start.label, (_START,), GRAPH_IDS)
+        end = Reference((_END,), end.label, (_END,), GRAPH_IDS)
+        columns = columns and (_START, _END, *(name for name in columns if name not in named))
+    typed = frame.columns(unstored=(*start.columns, *end.columns))
+    mapping = TableMapping(type=kind, key=columns, start=start, end=end, columns=typed)
+    table = frame.table(stores_nested(database), None if kept.all() else kept)
+    return table, mapping, int(np.count_nonzero(kept))
 
 
 def import_networkx(
@@ -166,6 +232,8 @@ class _KeyedFrame:
         """Read the key columns that an argument names, and return their names."""
         listed = given if isinstance(given, (list, tuple)) else [] if given is None else [given]
         names = tuple(map(str, listed))
+        if self.is_blank:
+            self._frame = self._frame.with_columns(dict.fromkeys(names, ()))
         for name in names:
             if name not in self._frame.readers:
                 raise _refused(

@@ -1,0 +1,151 @@
+"""The methods of a handle that keep labels and relationship types equal to their source."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any, Literal
+
+from rayft.actors.tools.client.asynchronous import Aside
+from rayft.actors.tools.client.query_runner import QueryRunner
+from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
+
+__all__ = ["End", "RefreshMethods"]
+
+# The nodes at one end of relationships: a label, and a column, columns, or columns by property.
+End = tuple[str, str | Sequence[str] | Mapping[str, str]]
+
+
+class RefreshMethods:
+    """A base of ``Database``."""
+
+    _aside: Aside
+    _runner: QueryRunner
+
+    def refresh_nodes(
+        self,
+        frame: Any,
+        label: str | Sequence[str],
+        *,
+        key: str | Sequence[str],
+        dry_run: bool = False,
+        max_removed: float = REMOVED_FRACTION_MAX,
+    ) -> RefreshSummary:
+        """Make the nodes of a label equal to the rows of a frame, by writing only the difference.
+
+        ::
+
+            print(db.refresh_nodes(airports, "Airport", key="code"))
+
+        A node without a row is deleted, with its relationships. A missing value removes its
+        property, and properties for which the frame has no column stay. A refresh is several
+        transactions, with the deletions last; in a ``branch``, the merge makes it one.
+
+        Args:
+            frame, label, key: as for ``import_nodes``.
+            dry_run: only report what would be done.
+            max_removed: the greatest fraction of the label that may be deleted; 1 allows all.
+
+        Raises:
+            FrameError: a row is bad or too much would be deleted, and nothing was written; or a
+                row breaks a constraint, and nothing was deleted. The message says which.
+            QueryError, NotReachable: a part may have been written. The same call completes it.
+        """
+        from rayft.actors.tools.client.bulk.frame_import import refresh_nodes
+        from rayft.actors.tools.transfer.refresh.run import RefreshOptions
+
+        return refresh_nodes(self._runner, frame, label, key, RefreshOptions(dry_run, max_removed))
+
+    def refresh_relationships(
+        self,
+        frame: Any,
+        type: str,
+        *,
+        start: End,
+        end: End,
+        key: str | Sequence[str] | None = None,
+        missing_nodes: Literal["raise", "create", "skip"] = "raise",
+        dry_run: bool = False,
+        max_removed: float = REMOVED_FRACTION_MAX,
+    ) -> RefreshSummary:
+        """Make the relationships of a type between two labels equal to the rows of a frame.
+
+        Args:
+            frame, start, end, missing_nodes: as for ``import_relationships``.
+            key: the columns that tell the relationships between two nodes apart. Without a key, a
+                row changes the most similar one that no other row is equal to.
+            dry_run, max_removed: as for ``refresh_nodes``, which also says what stays and what is
+                raised.
+        """
+        from rayft.actors.tools.client.bulk.frame_import import refresh_relationships
+        from rayft.actors.tools.transfer.refresh.run import RefreshOptions
+
+        ends, options = (start, end), RefreshOptions(dry_run, max_removed)
+        return refresh_relationships(self._runner, frame, type, ends, key, missing_nodes, options)
+
+    def refresh_files(
+        self,
+        *paths: str | os.PathLike[str],
+        dry_run: bool = False,
+        max_removed: float = REMOVED_FRACTION_MAX,
+        skip_missing_nodes: bool = False,
+        **options: Any,
+    ) -> RefreshSummary:
+        """Make the labels and types of tables equal to them, as ``rayft import --refresh`` does.
+
+        Args:
+            dry_run, max_removed: as for ``refresh_nodes``, which also says what stays and what is
+                raised.
+            skip_missing_nodes: leave out the relationships that lack a node. By default they are
+                bad rows.
+            options: those of ``import_files`` that say how the files are read and what they mean.
+        """
+        from rayft.actors.tools.client.bulk.file_import import refresh_files
+        from rayft.actors.tools.transfer.refresh.run import RefreshOptions
+
+        guards = RefreshOptions(dry_run, max_removed, skip_missing_nodes)
+        return refresh_files(self._runner, paths, options, guards)
+
+    async def arefresh_nodes(
+        self,
+        frame: Any,
+        label: str | Sequence[str],
+        *,
+        key: str | Sequence[str],
+        dry_run: bool = False,
+        max_removed: float = REMOVED_FRACTION_MAX,
+    ) -> RefreshSummary:
+        """Refresh nodes as ``refresh_nodes`` does, without blocking the event loop."""
+        work = partial(self.refresh_nodes, frame, label, key=key)
+        return await self._aside.aside(lambda: work(dry_run=dry_run, max_removed=max_removed))
+
+    async def arefresh_relationships(
+        self,
+        frame: Any,
+        type: str,
+        *,
+        start: End,
+        end: End,
+        key: str | Sequence[str] | None = None,
+        missing_nodes: Literal["raise", "create", "skip"] = "raise",
+        dry_run: bool = False,
+        max_removed: float = REMOVED_FRACTION_MAX,
+    ) -> RefreshSummary:
+        """Refresh a type as ``refresh_relationships`` does, without blocking the event loop."""
+        work = partial(self.refresh_relationships, frame, type, start=start, end=end, key=key)
+        return await self._aside.aside(
+            lambda: work(missing_nodes=missing_nodes, dry_run=dry_run, max_removed=max_removed)
+        )
+
+    async def arefresh_files(
+        self,
+        *paths: str | os.PathLike[str],
+        dry_run: bool = False,
+        max_removed: float = REMOVED_FRACTION_MAX,
+        skip_missing_nodes: bool = False,
+        **options: Any,
+    ) -> RefreshSummary:
+        """Refresh from files as ``refresh_files`` does, without blocking the event loop."""
+        work = partial(self.refresh_files, *paths, skip_missing_nodes=skip_missing_nodes, **options)
+        return await self._aside.aside(lambda: work(dry_run=dry_run, max_removed=max_removed))

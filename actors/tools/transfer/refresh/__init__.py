@@ -1,0 +1,1 @@
+"""Makes labels and relationship types equal to tables, by writing only the difference."""

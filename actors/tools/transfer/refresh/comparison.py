@@ -1,0 +1,210 @@
+"""Compares tables with the graph, and finds their ``Difference``. Nothing here writes.
+
+Tables of nodes stand for all nodes with their first label. Relationships stand for those of their
+type between the labels of their ends, so the ``HAS_CUSTOMER`` of orders leaves that of invoices
+alone. Nodes that references create stand for nothing but themselves.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import chain
+from typing import Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.entities import Skipped
+from rayft.actors.tools.transfer.entity_batches import (
+    KEY_SEPARATOR,
+    Batch,
+    Identity,
+    Keys,
+    Matching,
+    id_text,
+)
+from rayft.actors.tools.transfer.existing import SEVERAL, Existing
+from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
+from rayft.actors.tools.transfer.importer import distinct_nodes, not_found, with_ends
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.refresh.difference import NEW, Difference
+from rayft.actors.tools.transfer.refresh.matching import Matcher
+from rayft.actors.tools.transfer.refresh.stored import joined_ids
+from rayft.actors.tools.transfer.table_import import sources_of
+from rayft.graph.storage.base.distinct import among, common, distinct, without
+from rayft.graph.values.vector import IntArray
+
+__all__ = ["Comparison"]
+
+_ATTACHED: Final = "UNWIND $ids AS i MATCH (n)-[r]-() WHERE id(n) = i RETURN collect(id(r))"
+_NODES_A_QUERY: Final = 5_000
+
+
+class Comparison:
+    """One comparison. With ``skips_missing``, a relationship that lacks a node is no bad row."""
+
+    def __init__(
+        self,
+        database: Database,
+        tables: Sequence[MappedTable],
+        progress: Callable[[int], None],
+        *,
+        skips_missing: bool,
+    ) -> None:
+        self._database = database
+        self._tables = tables
+        self._progress = progress
+        self._skips_missing = skips_missing
+        self._existing = Existing(database)
+        self._nodes = Matcher(database, of_nodes=True)
+        self._relationships = Matcher(database, of_nodes=False)
+        self._difference = Difference(self._nodes.changes, self._relationships.changes)
+        self._new_keys: dict[Identity, tuple[dict[str, int], IntArray]] = {}
+
+    def run(self, *, tracks_ids: bool) -> Difference:
+        """Read the tables once. ``Importer.run`` describes ``tracks_ids``."""
+        with IdTable() as table:
+            nodes = chain.from_iterable(source.nodes() for source in sources_of(self._tables))
+            ids = self._compare_nodes(distinct_nodes(nodes, table) if tracks_ids else nodes)
+            if tracks_ids:
+                table.add_graph_ids(ids)
+            self._compare_relationships(table)
+        self._count_detached()
+        return self._difference
+
+    def _reported(self, batches: Iterable[Batch]) -> Iterator[Batch]:
+        for batch in batches:
+            self._progress(len(batch) + len(batch.skipped))
+            for row in batch.skipped:
+                self._difference.bad_rows.skip(row)
+            if len(batch) and batch.matching is not Matching.REMOVE:
+                yield batch
+
+    def _compare_nodes(self, batches: Iterable[Batch]) -> IntArray:
+        """Return the id of each row's node."""
+        nodes = self._nodes
+        numbers: dict[tuple[str, ...], list[IntArray]] = {
+            table.mapping.labels: [] for table in self._tables if table.mapping.labels
+        }
+        for batch in self._reported(batches):
+            if batch.matching is Matching.FIRST:  # of references, which follow all tables
+                nodes.settle()
+                found = self._find(batch.keys[0])
+                self._refuse(batch, batch.keys[0], found, np.flatnonzero(found == SEVERAL))
+                nodes.add_found(batch, found)
+                continue
+            for kind, labels in enumerate(batch.names):
+                if len(rows := np.flatnonzero(batch.kinds == kind)):
+                    numbers.setdefault(tuple(labels), []).append(nodes.row_count + rows)
+            nodes.add(batch)
+        ids = nodes.settle()
+        self._new_keys.clear()
+        for label in dict.fromkeys(labels[0] for labels in numbers):
+            stored, changes = nodes.stored(label), nodes.changes[label]
+            changes.stored_count = len(stored.ids)
+            changes.removed = without(stored.ids[~stored.claimed], ids)
+        if len(set(chain(*numbers))) > 1:
+            self._compare_labels({key: ids[joined_ids(rows)] for key, rows in numbers.items()})
+        return ids
+
+    def _compare_labels(self, nodes: dict[tuple[str, ...], IntArray]) -> None:
+        """Of the labels that the input names, give each node those of its row and no others."""
+
+        def having(is_meant: Callable[[tuple[str, ...]], bool]) -> IntArray:
+            ids = joined_ids([ids for labels, ids in nodes.items() if is_meant(labels)])
+            return distinct(ids[ids < NEW])
+
+        gained, lost = self._difference.gained_labels, self._difference.lost_labels
+        kept = having(bool)
+        for label in dict.fromkeys(chain(*nodes)):
+            wanted, stored = having({label}.issubset), self._nodes.stored(label).ids
+            gained[label] = without(wanted, stored)
+            lost[label] = common(without(stored, wanted), kept)
+        relabelled = distinct(joined_ids([*gained.values(), *lost.values()]))
+        for labels, ids in nodes.items():
+            changes = self._nodes.changes[labels[0]]
+            changes.relabelled = joined_ids([changes.relabelled, ids[among(ids, relabelled)]])
+
+    def _compare_relationships(self, table: IdTable) -> None:
+        between: dict[str, set[tuple[str, ...]]] = defaultdict(set)  # "" stands for any label
+        for mapped in self._tables:
+            mapping = mapped.mapping
+            types = [mapping.type] if mapping.type else []
+            for batch in self._reported(with_ends(mapped.relationships(), table)):
+                self._relationships.add(self._with_all_ends(batch))
+                types += chain(*batch.names) if mapping.type_column else ()
+            for name in types:
+                between[name].add(tuple(end.label for end in mapping.ends))
+            for one in mapping.references:
+                for own in mapping.labels[:1] or self._nodes.changes:
+                    between[one.type].add((one.label, own) if one.reverse else (own, one.label))
+        self._relationships.settle()
+        for name, pairs in between.items():
+            stored, changes = self._relationships.stored(name), self._relationships.changes[name]
+            is_meant = stored.claimed.copy()
+            others = np.flatnonzero(~is_meant)
+            for labels in pairs:
+                places = others
+                for label, ids in zip(labels, stored.ends, strict=True):
+                    if label and len(places):
+                        places = places[among(ids[places], self._nodes.stored(label).ids)]
+                is_meant[places] = True
+            changes.stored_count = int(np.count_nonzero(is_meant))
+            changes.removed = stored.ids[is_meant & ~stored.claimed]
+
+    def _with_all_ends(self, batch: Batch) -> Batch:
+        """Look up the ends that no row of nodes has, and drop the rows that still lack one."""
+        is_kept = np.ones(len(batch), np.bool_)
+        for keys, ids in zip(batch.keys, batch.ends, strict=True):
+            missing = np.flatnonzero(ids == NOWHERE)
+            if len(missing) and keys.identity and keys.identity.label:
+                ids[missing] = self._find(keys.take(missing))
+            is_bad = ids == SEVERAL if self._skips_missing else ids < 0
+            self._refuse(batch, keys, ids, np.flatnonzero(is_kept & is_bad))
+            self._difference.skipped += int(np.count_nonzero(is_kept & (ids < 0) & ~is_bad))
+            is_kept &= ids >= 0
+        return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
+
+    def _refuse(self, batch: Batch, keys: Keys, ids: IntArray, rows: IntArray) -> None:
+        for row in rows.tolist():
+            reason = not_found(keys, row, ids[row] == SEVERAL)
+            self._difference.bad_rows.skip(Skipped(batch.origin(row), reason))
+            self._difference.lacks_nodes |= bool(ids[row] == NOWHERE)
+
+    def _find(self, keys: Keys) -> IntArray:
+        """Look nodes up by their keys, as the graph will be after the refresh."""
+        assert keys.identity is not None
+        if keys.identity not in self._new_keys:
+            self._new_keys[keys.identity] = self._keys_to_write(keys.identity)
+        written, outdated = self._new_keys[keys.identity]
+        ids = self._existing.nodes_with(keys)
+        ids[among(ids, outdated)] = NOWHERE
+        if written:
+            new = np.array([written.get(text, NOWHERE) for text in keys.texts()], np.int64)
+            ids = np.where(new == NOWHERE, ids, np.where(ids == NOWHERE, new, SEVERAL))
+        return ids
+
+    def _keys_to_write(self, identity: Identity) -> tuple[dict[str, int], IntArray]:
+        """The added and changed nodes by their key, and the nodes whose stored key is void."""
+        written: dict[str, int] = {}
+        outdated = [self._difference.removed_nodes]
+        for rows in chain.from_iterable(one.rows for one in self._nodes.changes.values()):
+            if identity.label in rows.names and rows.properties.keys() >= {*identity.properties}:
+                outdated.append(rows.ids)
+                columns = (rows.properties[name].to_list() for name in identity.properties)
+                for node, *key in zip(rows.ids.tolist(), *columns, strict=True):
+                    if None not in key:
+                        text = KEY_SEPARATOR.join(map(id_text, key))
+                        written[text] = node if written.get(text, node) == node else SEVERAL
+        return written, distinct(joined_ids(outdated))
+
+    def _count_detached(self) -> None:
+        difference, attached = self._difference, []
+        nodes = difference.removed_nodes
+        for start in range(0, len(nodes), _NODES_A_QUERY):
+            some = nodes[start : start + _NODES_A_QUERY].tolist()
+            attached.append(np.array(self._database.run(_ATTACHED, {"ids": some})[0][0], np.int64))
+        others = without(distinct(joined_ids(attached)), difference.removed_relationships)
+        difference.detached = len(others)

@@ -1,0 +1,93 @@
+"""The difference between tables and the graph, as a value, and the counts that follow from it."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.importer import Report
+from rayft.actors.tools.transfer.refresh.stored import joined_ids
+from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.values.vector import BoolArray, IntArray, Vector
+
+__all__ = ["NEW", "Changes", "Difference", "Rows"]
+
+# Until it is created, what is new has this id plus the number of its row. No graph has such ids.
+NEW: Final = 2**62
+
+
+@dataclass(slots=True)
+class Rows:
+    """Rows with the same labels or type and the same columns, for which the graph has no equal."""
+
+    names: tuple[str, ...]
+    ids: IntArray  # of what each row changes; from ``NEW`` on for what it adds
+    ends: Sequence[IntArray]
+    properties: dict[str, Vector]
+    differs: dict[str, BoolArray] = field(default_factory=dict)  # the stored cells to overwrite
+
+    @property
+    def added(self) -> IntArray:
+        return np.flatnonzero(self.ids >= NEW)
+
+    @property
+    def changed(self) -> IntArray:
+        return np.flatnonzero(np.any([*self.differs.values()], axis=0))
+
+
+@dataclass(slots=True)
+class Changes:
+    """What a refresh does to one label or type."""
+
+    row_count: int = 0  # in the input
+    stored_count: int = 0  # in the graph, of those that the input stands for
+    rows: list[Rows] = field(default_factory=list)
+    removed: IntArray = field(default_factory=lambda: np.arange(0))
+    relabelled: IntArray = field(default_factory=lambda: np.arange(0))
+
+    def summary(self) -> RefreshSummary:
+        added = sum(len(rows.added) for rows in self.rows)
+        updated = [rows.ids[rows.changed] for rows in self.rows]
+        changed = len(distinct(joined_ids([self.relabelled, *updated])))
+        return RefreshSummary(added, changed, len(self.removed), self.row_count - added - changed)
+
+
+@dataclass(slots=True)
+class Difference:
+    """All that a refresh has to write, and the rows that it cannot use."""
+
+    labels: dict[str, Changes] = field(default_factory=dict)  # by the rows' first label
+    types: dict[str, Changes] = field(default_factory=dict)
+    gained_labels: dict[str, IntArray] = field(default_factory=dict)  # with the nodes that stay
+    lost_labels: dict[str, IntArray] = field(default_factory=dict)
+    detached: int = 0
+    skipped: int = 0
+    bad_rows: Report = field(default_factory=Report)
+    lacks_nodes: bool = False  # whether some of the bad rows refer to a node that is missing
+
+    @property
+    def removed_nodes(self) -> IntArray:
+        return distinct(joined_ids([one.removed for one in self.labels.values()]))
+
+    @property
+    def removed_relationships(self) -> IntArray:
+        return distinct(joined_ids([one.removed for one in self.types.values()]))
+
+    def summary(self) -> RefreshSummary:
+        labels = {name: changes.summary() for name, changes in self.labels.items()}
+        types = {name: changes.summary() for name, changes in self.types.items()}
+        parts = [*labels.values(), *types.values()]
+        return RefreshSummary(
+            added=sum(part.added for part in parts),
+            changed=sum(part.changed for part in parts),
+            removed=len(self.removed_nodes) + len(self.removed_relationships),
+            unchanged=sum(part.unchanged for part in parts),
+            detached=self.detached,
+            skipped=self.skipped,
+            labels=labels,
+            types=types,
+        )

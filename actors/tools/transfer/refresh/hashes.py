@@ -1,0 +1,92 @@
+"""Hashes of cells and rows, by which a refresh compares its input with the graph.
+
+Values have the same 64 bits if they would be stored alike, whatever kind of vector holds them: 1
+differs from 1.0, and NaN equals NaN. The hashes are seeded anew in each process.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.graph.storage.base.value_codec import encode_value
+from rayft.graph.storage.cells.temporal_cells import encoded_cells
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+
+__all__ = ["RowIndex", "cell_hashes", "row_hashes"]
+
+_SEEDS: Final = {kind: secrets.randbits(63) for kind in Kind}
+_FACTORS: Final = [np.uint64(secrets.randbits(64) | 1) for _ in range(2)]
+_HALF: Final = np.uint64(32)
+_NULL: Final = hash(None)
+
+
+def cell_hashes(vector: Vector) -> IntArray:
+    """The hash of each value of a property column."""
+    if vector.kind is Kind.STRING:
+        return np.fromiter(map(hash, vector.data.tolist()), np.int64, len(vector))
+    if vector.typed:
+        bits = vector.data.view(np.int64) if vector.kind is Kind.FLOAT else vector.data
+        hashes: IntArray = bits.astype(np.int64, copy=False) ^ _SEEDS[vector.kind]
+        return hashes if vector.valid is None else np.where(vector.valid, hashes, _NULL)
+    hashes, rows = np.full(len(vector), _NULL, np.int64), np.flatnonzero(~vector.null_mask())
+    filled = vector.take(rows)
+    if encoded := encoded_cells(filled):  # dates and times, without an object for each
+        records = np.frombuffer(encoded, f"V{len(encoded) // len(rows)}").tolist()
+        hashes[rows] = np.fromiter(map(hash, records), np.int64) ^ _SEEDS[Kind.OBJECT]
+    else:
+        hashes[rows] = np.fromiter(map(_value_hash, filled.to_list()), np.int64)
+    return hashes
+
+
+def _value_hash(value: Any) -> int:
+    if type(value) in (bool, int, float, str):
+        return int(cell_hashes(Vector.constant(value, 1))[0])
+    return hash(bytes(encode_value(value))) ^ _SEEDS[Kind.OBJECT]
+
+
+def row_hashes(columns: Iterable[IntArray], count: int) -> IntArray:
+    """Combine columns of ids, or of the hashes of cells, into one hash for each row."""
+    hashes = np.zeros(count, np.uint64)
+    for column in columns:
+        hashes += column.view(np.uint64)
+        for factor in _FACTORS:
+            hashes ^= hashes >> _HALF
+            hashes *= factor
+    return hashes.view(np.int64)
+
+
+class RowIndex:
+    """Finds stored rows by their hashes, each at most once: two equal rows stay two."""
+
+    def __init__(self, hashes: IntArray) -> None:
+        self._places = np.argsort(hashes)
+        self._hashes = hashes[self._places]
+        self._used = np.zeros(len(hashes), np.int64)  # of equal hashes, at the first of them
+        # Equal rows are found in their own order, so that the oldest of them stay.
+        repeats = np.flatnonzero(self._hashes[1:] == self._hashes[:-1])
+        tied = np.union1d(repeats, repeats + 1)
+        places = self._places[tied]
+        self._places[tied] = places[np.lexsort((places, self._hashes[tied]))]
+
+    def claim(self, hashes: IntArray, claimed: BoolArray) -> IntArray:
+        """Find for each hash a stored row that is not ``claimed``, and mark it; -1 for none."""
+        found, last = np.full(len(hashes), -1, np.int64), len(self._hashes) - 1
+        rows = np.argsort(hashes)
+        if not np.diff(hashes[rows]).all():
+            rows = np.argsort(hashes, kind="stable")
+        while len(rows) and last >= 0:
+            wanted, numbers = hashes[rows], np.arange(len(rows))
+            firsts = np.minimum(self._hashes.searchsorted(wanted), last)
+            is_first = np.concatenate(([True], wanted[1:] != wanted[:-1]))
+            at = firsts + self._used[firsts] + numbers - np.maximum.accumulate(numbers * is_first)
+            hits = (at <= last) & (self._hashes.take(at, mode="clip") == wanted)
+            rows, places = rows[hits], self._places[at[hits]]
+            np.add.at(self._used, firsts[hits], 1)
+            is_free = ~claimed[places]  # a table with other columns may have claimed the row
+            found[rows[is_free]], claimed[places] = places[is_free], True
+            rows = rows[~is_free]
+        return found

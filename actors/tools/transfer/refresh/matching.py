@@ -1,0 +1,166 @@
+"""Matches the rows of a refresh with what the graph has: all nodes, or all relationships.
+
+Each batch first claims what is equal to its rows, and only the other rows are kept. When all
+batches were seen, these are paired with what nobody has claimed (``pairing.py``).
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Sequence
+from typing import NamedTuple
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.entity_batches import Batch
+from rayft.actors.tools.transfer.refresh.difference import NEW, Changes, Rows
+from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
+from rayft.actors.tools.transfer.refresh.pairing import identities, paired
+from rayft.actors.tools.transfer.refresh.stored import Stored, joined_ids, read_pages
+from rayft.graph.errors import GraphError
+from rayft.graph.storage.write_set import CreateNodes, WriteSet
+from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
+
+__all__ = ["Matcher"]
+
+
+class _Shape(NamedTuple):
+    names: tuple[str, ...]
+    columns: tuple[str, ...]
+    key: tuple[str, ...]
+
+
+class Matcher:
+    """Sees each batch once, and fills ``changes`` with the rows that add or change something."""
+
+    def __init__(self, database: Database, *, of_nodes: bool) -> None:
+        self._database = database
+        self._of_nodes = of_nodes
+        self._stored: dict[str, Stored] = {}
+        self._unequal: dict[_Shape, list[Rows]] = defaultdict(list)
+        self._ids: list[IntArray] = []
+        self.row_count = 0
+        self.changes: dict[str, Changes] = defaultdict(Changes)
+
+    def stored(self, name: str) -> Stored:
+        if name not in self._stored:
+            self._stored[name] = Stored(self._database, name, of_nodes=self._of_nodes)
+        return self._stored[name]
+
+    def add(self, batch: Batch) -> None:
+        """Match a batch. Raises ``FileProblem`` for values that no property can hold."""
+        ids, properties = NEW + self.row_count + np.arange(len(batch)), _as_stored(batch)
+        for kind, names in enumerate(batch.names):
+            if not len(numbers := np.flatnonzero(batch.kinds == kind)):
+                continue
+            if not names:
+                raise FileProblem(f"{batch.origin(numbers[0])}: the node has no label")
+            rows = _taken(Rows(tuple(names), ids.copy(), batch.ends, properties), numbers)
+            equal = self.stored(names[0]).claim_equal(rows.ends, rows.properties, len(numbers))
+            ids[numbers] = np.where(equal < 0, rows.ids, equal)
+            self.changes[names[0]].row_count += len(numbers)
+            if len(others := np.flatnonzero(equal < 0)):
+                shape = _Shape(rows.names, tuple(properties), batch.match_by or ())
+                self._unequal[shape].append(_taken(rows, others))
+        self._ids.append(ids)
+        self.row_count += len(batch)
+
+    def add_found(self, batch: Batch, found: IntArray) -> None:
+        """Take a batch of one label whose nodes were looked up; ``found`` is -1 for new ones."""
+        ids = np.where(found < 0, NEW + self.row_count + np.arange(len(batch)), found)
+        rows = Rows(tuple(batch.names[0]), ids, (), _as_stored(batch))
+        columns = [name for name in rows.properties if name not in (batch.match_by or ())]
+        old = np.flatnonzero((found >= 0) & (found < NEW))
+        cells, _ = self._read(ids[old], (), columns, ())
+        _mark(rows, old, columns, _cells(rows, columns)[old] != cells)
+        changes = self.changes[rows.names[0]]
+        changes.rows.append(_taken(rows, np.union1d(np.flatnonzero(found < 0), rows.changed)))
+        changes.row_count += len(batch)
+        self._ids.append(ids)
+        self.row_count += len(batch)
+
+    def settle(self) -> IntArray:
+        """Pair the rows that have found no equal, and return the id of every row so far."""
+        ids = joined_ids(self._ids)
+        for shape in list(self._unequal):
+            rows = _joined(self._unequal.pop(shape))
+            numbers = rows.ids - NEW
+            if shape.key or rows.ends:
+                self._pair(rows, shape)
+            ids[numbers] = rows.ids
+            self.changes[shape.names[0]].rows.append(rows)
+        self._ids = [ids]
+        return ids
+
+    def _pair(self, rows: Rows, shape: _Shape) -> None:
+        stored = self.stored(shape.names[0])
+        free = np.flatnonzero(~stored.claimed)
+        for theirs, ours in zip(stored.ends, rows.ends, strict=True):
+            free = free[np.isin(theirs[free], ours)]
+        if not len(free):
+            return
+        key = [name for name in shape.key if name in rows.properties]
+        ends = [ids[free] for ids in stored.ends]
+        old_cells, old = self._read(stored.ids[free], ends, shape.columns, key)
+        new = identities(rows.ends, [rows.properties[name] for name in key])
+        new_cells = _cells(rows, shape.columns)
+        found = paired(new, new_cells, old, old_cells)
+        numbers = np.flatnonzero(found >= 0)
+        places = free[found[numbers]]
+        rows.ids[numbers], stored.claimed[places] = stored.ids[places], True
+        _mark(rows, numbers, shape.columns, new_cells[numbers] != old_cells[found[numbers]])
+
+    def _read(
+        self, ids: IntArray, ends: Sequence[IntArray], columns: Sequence[str], key: Sequence[str]
+    ) -> tuple[IntArray, list[Hashable]]:
+        """The hashes of stored cells as a matrix, and the identity of each of its rows."""
+        cells, found = np.empty((len(ids), len(columns)), np.int64), []
+        for rows, page in read_pages(self._database, ids, columns, of_nodes=self._of_nodes):
+            for number, vector in enumerate(page):
+                cells[rows, number] = cell_hashes(vector)
+            values = [page[columns.index(name)] for name in key]
+            found += identities([nodes[rows] for nodes in ends], values)
+        return cells, found
+
+
+def _as_stored(batch: Batch) -> dict[str, Vector]:
+    """A batch's columns with the values that the graph would store for them."""
+    objects = {name: v for name, v in batch.properties.items() if v.kind is Kind.OBJECT}
+    checked = WriteSet(allows_nested=True)
+    try:
+        checked.create_nodes(np.arange(len(batch)), (), objects)
+    except GraphError as error:
+        raise FileProblem(f"{batch.file}: {error}") from None
+    stored = next((op.properties for op in checked if isinstance(op, CreateNodes)), {})
+    return batch.properties | stored
+
+
+def _cells(rows: Rows, columns: Sequence[str]) -> IntArray:
+    hashes = [cell_hashes(rows.properties[name]) for name in columns]
+    return np.array(hashes, np.int64).reshape(len(columns), len(rows.ids)).T
+
+
+def _mark(rows: Rows, numbers: IntArray, columns: Sequence[str], differs: BoolArray) -> None:
+    for name, column in zip(columns, differs.T, strict=True):
+        rows.differs[name] = np.zeros(len(rows.ids), np.bool_)
+        rows.differs[name][numbers] = column
+
+
+def _taken(rows: Rows, numbers: IntArray) -> Rows:
+    if len(numbers) == len(rows.ids):
+        return rows
+    properties = {name: vector.take(numbers) for name, vector in rows.properties.items()}
+    differs = {name: mask[numbers] for name, mask in rows.differs.items()}
+    ends = [ids[numbers] for ids in rows.ends]
+    return Rows(rows.names, rows.ids[numbers], ends, properties, differs)
+
+
+def _joined(parts: Sequence[Rows]) -> Rows:
+    first = parts[0]
+    ends = [joined_ids(ids) for ids in zip(*(part.ends for part in parts), strict=True)]
+    properties = {
+        n: Vector.concat([part.properties[n] for part in parts]) for n in first.properties
+    }
+    return Rows(first.names, joined_ids([part.ids for part in parts]), ends, properties)

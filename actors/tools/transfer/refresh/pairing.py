@@ -1,0 +1,60 @@
+"""Decides which stored node or relationship a row changes, if the graph has no equal one.
+
+A row changes what has its key, and a relationship must also have the same ends. Among several
+candidates, such as parallel relationships without a key, the most similar ones are paired.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Sequence
+from typing import Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.entity_batches import id_text
+from rayft.graph.values.vector import IntArray, Vector
+
+__all__ = ["identities", "paired"]
+
+_COMPARED_PAIRS_MAX: Final = 10_000  # of one identity; more are paired in their order
+
+
+def identities(ends: Sequence[IntArray], key: Sequence[Vector]) -> list[Hashable]:
+    """What identifies each row. As in an import, keys are equal if their texts are."""
+    texts = [[None if v is None else id_text(v) for v in column.to_list()] for column in key]
+    return list(zip(*(ids.tolist() for ids in ends), *texts, strict=True))
+
+
+def paired(
+    new: Sequence[Hashable], new_cells: IntArray, old: Sequence[Hashable], old_cells: IntArray
+) -> IntArray:
+    """For each new row the number of the old row that it changes, or -1.
+
+    Each side has its rows' identities, and a matrix with the hashes of their cells.
+    """
+    rows: dict[Hashable, list[int]] = defaultdict(list)
+    candidates: dict[Hashable, list[int]] = defaultdict(list)
+    for number, identity in enumerate(old):
+        candidates[identity].append(number)
+    for number, identity in enumerate(new):
+        if identity in candidates:
+            rows[identity].append(number)
+    found = np.full(len(new), -1, np.int64)
+    for identity, some in rows.items():
+        others = candidates[identity]
+        if 1 < len(some) * len(others) <= _COMPARED_PAIRS_MAX:
+            for row, other in _most_similar(new_cells[some], old_cells[others]):
+                found[some[row]] = others[other]
+        else:
+            for row, other in zip(some, others, strict=False):
+                found[row] = other
+    return found
+
+
+def _most_similar(new: IntArray, old: IntArray) -> Iterator[tuple[int, int]]:
+    equal_cells = (new[:, None] == old[None]).sum(axis=2)
+    for _ in range(min(len(new), len(old))):
+        row, other = divmod(int(equal_cells.argmax()), len(old))
+        equal_cells[row] = equal_cells[:, other] = -1
+        yield row, other

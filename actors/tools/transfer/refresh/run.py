@@ -1,0 +1,148 @@
+"""A refresh from its tables to its summary: compare, check the guards, and write."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Final
+
+from neo4j.exceptions import Neo4jError
+
+from rayft.actors.tools.transfer.cluster import Database, ImportStopped, ScriptDatabase
+from rayft.actors.tools.transfer.entities import FileProblem
+from rayft.actors.tools.transfer.importer import OF_ROWS, SHOWN_MAX
+from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.plan import Plan, goes_on
+from rayft.actors.tools.transfer.refresh.comparison import Comparison
+from rayft.actors.tools.transfer.refresh.difference import Difference
+from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
+from rayft.actors.tools.transfer.refresh.writer import DifferenceWriter
+from rayft.actors.tools.transfer.table_import import constrain_keys
+from rayft.graph.cypher.runtime.procedure import NOT_FOUND
+from rayft.graph.errors import GraphError
+
+__all__ = ["RefreshOptions", "refresh_plan", "refresh_tables"]
+
+_NOT_DONE: Final = "Nothing was written."
+
+
+@dataclass(frozen=True, slots=True)
+class RefreshOptions:
+    """What the user has said about a refresh."""
+
+    dry_run: bool = False  # compare and report, but do not write
+    max_removed: float = REMOVED_FRACTION_MAX  # the fraction of a label or type that may go
+    skip_missing_nodes: bool = False  # a relationship that lacks a node is no bad row
+    has_flags: bool = False  # whether messages name the command's flags, or Python's arguments
+
+    def validate(self) -> None:
+        """Raise ``FileProblem`` for a value that is out of range."""
+        if not (isinstance(self.max_removed, int | float) and 0 <= self.max_removed <= 1):
+            given = self.max_removed
+            raise FileProblem(f"max_removed is a fraction from 0 to 1, not {given!r}. {_NOT_DONE}")
+
+
+def refresh_plan(
+    database: ScriptDatabase, plan: Plan, options: RefreshOptions, progress: Callable[[int], None]
+) -> RefreshSummary:
+    """Refresh from the files of a plan, as ``refresh_tables`` does."""
+    if plan.files.scripts or plan.files.graphs or any(table.is_export for table in plan.tables):
+        raise FileProblem(
+            "a refresh takes tables whose rows it can find in the graph again. Scripts, files of a "
+            f"whole graph, and :ID columns without a name have no stored keys. {_NOT_DONE}"
+        )
+    goes_on(database, [])
+    return refresh_tables(database, plan.tables, options, progress)
+
+
+def refresh_tables(
+    database: Database,
+    tables: Sequence[MappedTable],
+    options: RefreshOptions,
+    progress: Callable[[int], None],
+    *,
+    tracks_ids: bool = True,
+) -> RefreshSummary:
+    """Make the labels and types of tables equal to them. ``Importer.run`` explains ``tracks_ids``.
+
+    Raises:
+        FileProblem: a row is bad, or too much would be removed. Nothing was written.
+        ImportStopped, Neo4jError: a write has failed, and those before it stay.
+    """
+
+    def compare() -> Difference:
+        skips = options.skip_missing_nodes
+        comparison = Comparison(database, tables, progress, skips_missing=skips)
+        return comparison.run(tracks_ids=tracks_ids)
+
+    options.validate()
+    with _before_writing():
+        difference = compare()
+    summary, problems = difference.summary(), tuple(_problems(difference, options))
+    if options.dry_run:
+        return replace(summary, problems=problems, dry_run=True)
+    if problems:
+        raise FileProblem("\n".join([*problems, _NOT_DONE]))
+    constrain_keys(database, tables)
+    with _writing("no node or relationship was deleted"):
+        writer = DifferenceWriter(database, difference)
+        if not writer.write_nodes() and difference.types:
+            difference = compare()  # which finds the new nodes in the graph
+            writer = DifferenceWriter(database, difference)
+            if any(_problems(difference, options)) or not writer.write_nodes():
+                raise ImportStopped("the graph or the input has changed meanwhile")
+        writer.write_relationships()
+    with _writing("only deletions are left"):
+        writer.remove()
+    return summary
+
+
+def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:
+    """Yield the lines that say why a difference must not be written."""
+    if count := difference.bad_rows.skipped_count:
+        yield f"The input has {count:,} bad row{'s' * (count > 1)}:"
+        yield from (f"  {row}" for row in difference.bad_rows.skipped[:SHOWN_MAX])
+        yield from ["  ..."] * (count > SHOWN_MAX)
+        if difference.lacks_nodes:
+            flag = "--skip-missing-nodes" if options.has_flags else "skip_missing_nodes=True"
+            yield f"{flag} leaves out the relationships that lack a node."
+        return
+    flag = "--max-removed " if options.has_flags else "max_removed="
+    for what, named in (("nodes", difference.labels), ("relationships", difference.types)):
+        for name, changes in named.items():
+            removed, stored = len(changes.removed), changes.stored_count
+            if removed and removed / stored > options.max_removed:
+                yield (
+                    f"{removed:,} of the {stored:,} {what} :{name} would be removed. If the input "
+                    f"is complete, allow that with {flag}{math.ceil(10 * removed / stored) / 10}"
+                )
+
+
+@contextmanager
+def _before_writing() -> Iterator[None]:
+    try:
+        yield
+    except (FileProblem, ImportStopped) as error:
+        raise FileProblem(f"{str(error).rstrip('.')}. {_NOT_DONE}") from None
+    except Neo4jError as error:
+        if error.code != NOT_FOUND:
+            raise
+        raise FileProblem(
+            f"a server runs an older version, which cannot refresh: upgrade all. {_NOT_DONE}"
+        ) from None
+
+
+@contextmanager
+def _writing(state: str) -> Iterator[None]:
+    try:
+        yield
+    except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
+        if isinstance(error, Neo4jError) and not (error.code or "").startswith(OF_ROWS):
+            raise
+        reason = str(getattr(error, "message", None) or error).partition("\n")[0].rstrip(".")
+        raise ImportStopped(
+            f"{reason}. The refresh stopped: its earlier writes stay, and {state}. Remove the "
+            "cause and refresh again."
+        ) from None

@@ -1,0 +1,76 @@
+"""Reads the nodes of a label, or the relationships of a type, by columns and in pages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+import numpy as np
+
+from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.refresh.hashes import RowIndex, cell_hashes, row_hashes
+from rayft.graph.library.procedures.bulk_procedures import encode_column
+from rayft.graph.library.procedures.bulk_reads import PAGE_ROWS_MAX, READ, SCAN, decode_page
+from rayft.graph.values.vector import IntArray, Kind, Vector
+
+__all__ = ["Stored", "joined_ids", "read_pages"]
+
+_SCAN: Final = f"CALL {SCAN}($nodes, $name, $start) YIELD page, following RETURN page, following"
+_READ: Final = f"CALL {READ}($nodes, $ids, $keys) YIELD page RETURN page"
+_FIRST_PAGE_ROWS: Final = 1_000
+_PAGE_BYTES: Final = 2 * 2**20
+
+
+class Stored:
+    """The members of one label or type in the graph, and which of them rows have claimed."""
+
+    def __init__(self, database: Database, name: str, *, of_nodes: bool) -> None:
+        self._database = database
+        self._of_nodes = of_nodes
+        self._indexes: dict[tuple[str, ...], RowIndex] = {}
+        pages, start = [], 0
+        while start is not None:
+            parameters = {"nodes": of_nodes, "name": name, "start": start}
+            ((page, start),) = database.run(_SCAN, parameters)
+            pages.append([column.data for column in decode_page(page)])
+        self.ids, *self.ends = map(joined_ids, zip(*pages, strict=True))  # the ids ascend
+        self.claimed = np.zeros(len(self.ids), np.bool_)
+
+    def claim_equal(
+        self, ends: Sequence[IntArray], properties: dict[str, Vector], count: int
+    ) -> IntArray:
+        """Claim for each row a member with the same ends and values. Return its id, or -1."""
+        if not len(self.ids):
+            return np.full(count, -1, np.int64)
+        keys = tuple(sorted(properties))
+        if keys not in self._indexes:
+            hashes = np.empty(len(self.ids), np.int64)
+            for rows, page in read_pages(self._database, self.ids, keys, of_nodes=self._of_nodes):
+                columns = [*(ids[rows] for ids in self.ends), *map(cell_hashes, page)]
+                hashes[rows] = row_hashes(columns, rows.stop - rows.start)
+            self._indexes[keys] = RowIndex(hashes)
+        hashes = row_hashes([*ends, *(cell_hashes(properties[key]) for key in keys)], count)
+        places = self._indexes[keys].claim(hashes, self.claimed)
+        return np.where(places < 0, -1, self.ids[places])
+
+
+def read_pages(
+    database: Database, ids: IntArray, keys: Sequence[str], *, of_nodes: bool
+) -> Iterator[tuple[slice, list[Vector]]]:
+    """Yield consecutive ranges of ``ids``, each with a column of values for every key."""
+    if not keys:
+        yield slice(0, len(ids)), []
+        return
+    start, size = 0, _FIRST_PAGE_ROWS
+    while start < len(ids):
+        some = encode_column(Vector(Kind.INT, ids[start : start + size]))
+        ((page,),) = database.run(_READ, {"nodes": of_nodes, "ids": some, "keys": list(keys)})
+        columns = decode_page(page)
+        count = len(columns[0])
+        yield slice(start, start + count), columns
+        start, size = start + count, min(PAGE_ROWS_MAX, 1 + count * _PAGE_BYTES // len(page))
+
+
+def joined_ids(parts: Sequence[IntArray]) -> IntArray:
+    """Concatenate any number of arrays of ids."""
+    return np.concatenate([np.empty(0, np.int64), *parts])

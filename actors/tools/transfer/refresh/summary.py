@@ -1,0 +1,60 @@
+"""What a refresh reports. It stands alone, so that ``import rayft`` loads no pipeline."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from html import escape
+from typing import Final
+
+from rayft.graph.cypher.syntax.literals import CONTROLS
+
+__all__ = ["REMOVED_FRACTION_MAX", "RefreshSummary"]
+
+# An input that lacks most of a label is more often a broken export than the truth.
+REMOVED_FRACTION_MAX: Final = 0.5
+
+
+@dataclass(frozen=True, slots=True)
+class RefreshSummary:
+    """What a refresh has done, or what it would do after a dry run. Printing it shows a report.
+
+    ``added``, ``changed``, ``removed`` and ``unchanged`` count nodes and relationships. ``labels``
+    and ``types`` have a summary with these four counts for each name. ``detached`` counts the other
+    relationships that go with removed nodes, and ``skipped`` the relationships that were left out
+    because they lack a node. After a dry run, ``problems`` says why the refresh would be refused.
+    ``notes`` says what was assumed about files.
+    """
+
+    added: int = 0
+    changed: int = 0
+    removed: int = 0
+    unchanged: int = 0
+    detached: int = 0
+    skipped: int = 0
+    labels: Mapping[str, RefreshSummary] = field(default_factory=dict, repr=False)
+    types: Mapping[str, RefreshSummary] = field(default_factory=dict, repr=False)
+    problems: tuple[str, ...] = ()
+    notes: tuple[str, ...] = field(default=(), repr=False)
+    dry_run: bool = False
+
+    def __str__(self) -> str:
+        lines = [f"(:{name}): {counts}" for name, counts in self.labels.items()]
+        lines += [f"[:{name}]: {counts}" for name, counts in self.types.items()]
+        lines = lines or [
+            f"{self.added:,} added, {self.changed:,} changed, {self.removed:,} removed, "
+            f"{self.unchanged:,} unchanged"
+        ]
+        if self.detached:
+            lines.append(f"other relationships of the removed nodes: {self.detached:,} removed")
+        if self.skipped:
+            lines.append(f"relationships that lack a node: {self.skipped:,} skipped")
+        lines += [f"note: {note}" for note in self.notes]
+        if self.problems:
+            lines += ["The refresh would be refused:", *self.problems]
+        if self.dry_run:
+            lines.append("This was a dry run. Nothing was written.")
+        return "\n".join(line.translate(CONTROLS) for line in lines)
+
+    def _repr_html_(self) -> str:
+        return f"<pre>{escape(str(self))}</pre>"

@@ -1,0 +1,96 @@
+"""``rayft.import.scan`` and ``rayft.import.read``: the graph by columns, for a refresh.
+
+The first gives the ids of a label's nodes, or the ids and ends of a type's relationships. The
+second gives properties for a column of ids. Each call answers with one page: the number of its
+rows, and then its columns as a write set has them (``write_set_codec.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Any, Final
+
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.library.procedures.bulk_procedures import decoded_column
+from rayft.graph.storage.write_set_codec import ByteReader, write_vector
+from rayft.graph.values.vector import Chunk, Kind, Vector
+
+__all__ = ["BULK_READS", "PAGE_ROWS_MAX", "READ", "SCAN", "decode_page"]
+
+SCAN: Final = "rayft.import.scan"
+READ: Final = "rayft.import.read"
+# A column of so many values is read between two looks at the time and the memory.
+PAGE_ROWS_MAX: Final = 65_536
+
+
+def decode_page(page: bytes) -> list[Vector]:
+    """The columns of a page. Raises ``CorruptionError``."""
+    reader, columns = ByteReader(bytes(page), 0, len(page)), []
+    count = reader.u32()
+    while reader.position < reader.end:
+        columns.append(reader.vector(count))
+    return columns
+
+
+def _page(call: Call, count: int, columns: Iterable[Vector]) -> Vector:
+    out = bytearray(count.to_bytes(4, "little"))
+    for column in columns:
+        size = len(out)
+        write_vector(out, column)
+        call.budget.charge(len(out) - size)
+        call.budget.check()
+    return Vector.objects([bytes(out)])
+
+
+def _scan(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    (of_nodes, name, start), root = arguments, call.root
+    if type(name) is not str or type(start) is not int or start < 0:
+        raise CypherArgumentError(f"{SCAN} takes a label or type, and the id to start at.")
+    scan = root.scan_nodes if of_nodes else root.scan_relationships
+    ids, following = scan(name, start, PAGE_ROWS_MAX)
+    columns = (ids,) if of_nodes else (ids, *root.relationship_ends(ids))
+    page = _page(call, len(ids), (Vector.of(Kind.INT, column) for column in columns))
+    yield Chunk({"page": page, "following": Vector.from_values([following])}, 1)
+
+
+def _read(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    """Give the values of the first ids: of fewer if the values are large."""
+    (of_nodes, data, keys), root = arguments, call.root
+    given = decoded_column(READ, data)
+    has_keys = isinstance(keys, list) and all(type(key) is str for key in keys)
+    id_stop = root.next_node_id if of_nodes else root.next_relationship_id
+    ids = given.data[:PAGE_ROWS_MAX]
+    if not has_keys or given.kind is not Kind.INT or ids.min() < 0 or ids.max() >= id_stop:
+        raise CypherArgumentError(f"{READ} takes ids that {SCAN} gave, and a list of keys.")
+    if any(root.may_be_large(key, of_nodes=of_nodes) for key in keys):
+        ids = ids[: root.rows_that_fit(ids, of_nodes=of_nodes)]
+    alive = root.nodes_alive(ids) if of_nodes else root.relationships_alive(ids)
+    read = root.node_property if of_nodes else root.relationship_property
+    columns = (read(ids, key) for key in keys)
+    if not alive.all():  # deleted, or hidden from the user
+        places = alive.cumsum() * alive
+        columns = (_after_null(read(ids[alive], key)).take(places) for key in keys)
+    yield Chunk({"page": _page(call, len(ids), columns)}, 1)
+
+
+def _after_null(values: Vector) -> Vector:
+    return Vector.from_values([None, *values.to_list()])
+
+
+BULK_READS: Procedures = {
+    SCAN: Procedure(
+        SCAN,
+        (("nodes", "boolean"), ("name", "string"), ("start", "integer")),
+        (("page", "any"), ("following", "integer")),
+        compute=_scan,
+        description="Lists the members of a label or type for 'rayft import --refresh'.",
+    ),
+    READ: Procedure(
+        READ,
+        (("nodes", "boolean"), ("ids", "any"), ("keys", "any")),
+        (("page", "any"),),
+        compute=_read,
+        description="Reads columns of properties for 'rayft import --refresh'.",
+    ),
+}
