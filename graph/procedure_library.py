@@ -23,6 +23,7 @@ from rayft.graph.library.procedures.cdc_procedures import CHANGE_PROCEDURES
 from rayft.graph.library.procedures.fulltext_procedures import FULLTEXT_PROCEDURES
 from rayft.graph.library.procedures.load_csv import LOAD_CSV
 from rayft.graph.library.procedures.neo4j_4_schema import NEO4J_4_SCHEMA
+from rayft.graph.library.procedures.ranked_search import RANKED_CLAUSES, RANKED_PROCEDURES
 from rayft.graph.library.procedures.schema_procedures import SCHEMA_PROCEDURES
 from rayft.graph.library.procedures.schema_show import SHOW_COLUMNS, show_procedures
 from rayft.graph.library.procedures.tool_procedures import TOOL_PROCEDURES
@@ -52,6 +53,7 @@ def procedure_library(
         **TOOL_PROCEDURES,
         **VECTOR_PROCEDURES,
         **FULLTEXT_PROCEDURES,
+        **RANKED_PROCEDURES,
         **CHANGE_PROCEDURES,
         **BRANCH_PROCEDURES,
         **BULK_PROCEDURES,
@@ -72,6 +74,7 @@ def procedure_library(
         **callable_ones,
         **show_procedures(callable_ones),
         **SEARCH_PROCEDURES,
+        **RANKED_CLAUSES,
         **TRIGGER_PROCEDURES,
         "@dbms.components": components_25(callable_ones["dbms.components"]),
         **SUMMARIES.procedures,

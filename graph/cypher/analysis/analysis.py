@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.analysis.base import ProcedureSignature, Scope
-from rayft.graph.cypher.analysis.expressions import STORED
+from rayft.graph.cypher.analysis.expressions import STORED, VOLATILE
 from rayft.graph.cypher.analysis.kinds import ANY, SUBGRAPH, element, family, is_one_of, shown
 from rayft.graph.cypher.analysis.remarks import Remark, old_alternatives
 from rayft.graph.cypher.analysis.subqueries import Place, SubqueryAnalysis
@@ -54,8 +54,10 @@ from rayft.graph.cypher.syntax import (
     Variable,
     With,
 )
+from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
 from rayft.graph.cypher.syntax.gds_names import GDS
 from rayft.graph.cypher.syntax.trees import PATTERNS, UPDATING, concludes, walk
+from rayft.graph.cypher.syntax.variables import descendants, free_variables
 
 __all__ = ["Access", "Analysed", "ProcedureSignature", "analyse"]
 
@@ -312,6 +314,8 @@ class _Analysis(SubqueryAnalysis):
     def _call_procedure(self, clause: CallProcedure) -> None:
         signature = self.procedure(clause.name, clause.position)
         self.called.add(clause.name)
+        if clause.name in RANKED_SEARCHES.values():
+            self._check_search(clause)
         kinds = [self.kind_of(argument, self.scope) for argument in clause.arguments or ()]
         if signature is not None:
             self._check_arguments(clause, signature, kinds)
@@ -351,6 +355,37 @@ class _Analysis(SubqueryAnalysis):
         self.condition(clause.where, self.scope)
         if self.standalone:
             self.columns = tuple(self.scope)
+
+    def _check_search(self, clause: CallProcedure) -> None:
+        """Check a SEARCH among the matches of a pattern (``parser/clauses/search.py``)."""
+        arguments = clause.arguments or ()
+        if arguments[2:] and clause.yields and (searched := clause.yields[0][1]) in self.scope:
+            self.fail(
+                "VariableAlreadyBound",
+                f"`{searched}` has a value already, so SEARCH has nothing to choose from. Put"
+                f" SEARCH behind the MATCH that introduces `{searched}`",
+                clause.position,
+            )
+        asked = free_variables(arguments[:2])
+        for node in descendants(arguments[2:]):
+            if isinstance(node, syntax.FunctionCall) and node.name in VOLATILE:
+                self.fail(
+                    "UnexpectedSyntax",
+                    f"SEARCH tests its matches twice, so they cannot depend on {node.name}()."
+                    " Collect them, and call rayft.search.nodes(queries, limit, {among: list})",
+                    node.position,
+                )
+            if (
+                isinstance(node, (syntax.NodePattern, syntax.RelationshipPattern))
+                and node.variable in asked
+                and node.variable not in self.scope
+            ):
+                self.fail(
+                    "UndefinedVariable",
+                    f"SEARCH needs `{node.variable}` before it matches its pattern. Find"
+                    f" `{node.variable}` in an earlier MATCH",
+                    node.position,
+                )
 
     def _check_arguments(
         self, clause: CallProcedure, signature: ProcedureSignature, kinds: list[str]

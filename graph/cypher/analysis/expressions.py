@@ -75,7 +75,7 @@ _CYPHER_NAMESPACES: Final = frozenset(
     | {"coll", "db", "graph", "point", "string", "vector"}
 )
 # Functions whose value differs from call to call, so an aggregate of them means nothing.
-_VOLATILE: Final = frozenset({"counter", "rand", "randomuuid", "uniformsample"})
+VOLATILE: Final = frozenset({"counter", "rand", "randomuuid", "uniformsample"})
 
 
 _PREDICATE: Final = "variable IN list WHERE predicate"
@@ -404,7 +404,7 @@ class ExpressionAnalysis(Base):
             self.aggregation = Aggregation.ALLOWED
         else:
             self._check_function(expression)
-            if name == "id":
+            if name == "id" and position >= 0:  # SEARCH adds a call that nobody wrote
                 self.remark("id", "", position)
             kinds = [self.kind_of(argument, scope) for argument in expression.arguments]
             if name == "coalesce":
@@ -474,7 +474,7 @@ class ExpressionAnalysis(Base):
                 f"DISTINCT cannot be used with {name}(...), which does not aggregate",
                 position,
             )
-        if name in _VOLATILE and self.aggregation is Aggregation.NESTED:
+        if name in VOLATILE and self.aggregation is Aggregation.NESTED:
             self.fail(
                 "NonConstantExpression",
                 f"{name}() cannot be used inside an aggregating function: "

@@ -35,7 +35,7 @@ from rayft.graph.cypher.parser.clauses.grouping import GroupBy, grouped
 from rayft.graph.cypher.parser.clauses.hints import read_hints
 from rayft.graph.cypher.parser.clauses.load import PLACE_FUNCTIONS, read_load_csv, with_place
 from rayft.graph.cypher.parser.clauses.merge import read_merge, with_own_values
-from rayft.graph.cypher.parser.clauses.search import as_one_clause, read_search
+from rayft.graph.cypher.parser.clauses.search import read_search
 from rayft.graph.cypher.parser.clauses.sequences import as_clauses, before_next, chosen, part_of
 from rayft.graph.cypher.parser.clauses.use import read_use
 from rayft.graph.cypher.parser.clauses.vector_writes import read_vector_write
@@ -50,7 +50,6 @@ from rayft.graph.cypher.parser.triggers import read_trigger_command
 from rayft.graph.cypher.parser.ttl import read_ttl_command
 from rayft.graph.cypher.syntax import (
     AddToMap,
-    Binary,
     CallProcedure,
     CallSubquery,
     Clause,
@@ -338,16 +337,8 @@ class Parser(ExpressionParser):
     def _patterns_and_where(self, position: int, optional: bool) -> Clause:
         patterns, hints = self.matched(), read_hints(self)
         match = Match(patterns, self._where(), optional, hints, position=position)
-        search = read_search(self, match)
-        if search is None:
-            return match
-        conditions = [each for each in (match.where, self._where()) if each is not None]
-        where = Binary("AND", *conditions) if len(conditions) > 1 else next(iter(conditions), None)
-        match = replace(match, where=where)
-        if optional:
-            return as_one_clause(search, match)
-        self._before = search
-        return match
+        self._before, clause = read_search(self, match)
+        return clause
 
     def _unwind(self, position: int) -> Clause:
         source = self.expression()

@@ -11,6 +11,8 @@ from rayft.graph.cypher.syntax.patterns import PathPattern
 
 # The name of the procedure that a LOAD CSV clause calls.
 LOAD_CSV = "@load csv"
+# The procedures that SEARCH calls for AMONG MATCHES, PLAIN TEXT or several indexes.
+RANKED_SEARCHES = {"node": "@rayft.search.nodes", "relationship": "@rayft.search.relationships"}
 
 
 @dataclass(frozen=True, slots=True)

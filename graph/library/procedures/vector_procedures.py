@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Any
 
 import numpy as np
+import numpy.typing as npt
 
 from rayft.graph.cypher.parser.clauses.search import SEARCH_NODES, SEARCH_RELATIONSHIPS
 from rayft.graph.cypher.parser.clauses.vector_writes import VECTOR_WRITES
@@ -23,7 +24,10 @@ __all__ = [
     "SEARCH_PROCEDURES",
     "VECTOR_PROCEDURES",
     "call_failed",
+    "hits_chunk",
     "query_vectors",
+    "search_limit",
+    "search_vector",
     "searched_index",
 ]
 
@@ -56,7 +60,8 @@ def searched_index(call: Call, procedure: str, name: Any, kind: str, entity: str
     return index
 
 
-def _found(entity: str, ids: IntArray, scores: Floats) -> Chunk:
+def hits_chunk(entity: str, ids: IntArray, scores: npt.NDArray[Any]) -> Chunk:
+    """The rows of a search: nodes or relationships, and their scores."""
     columns = {
         entity: Vector(Kind.NODE if entity == NODE else Kind.RELATIONSHIP, ids),
         "score": Vector(Kind.FLOAT, scores.astype(np.float64)),
@@ -99,7 +104,7 @@ def query_vectors(name: str, entity: str, call: Call, arguments: tuple[Any, ...]
             f"Index query vector has {len(vector)} dimensions, but indexed vectors have "
             f"{index.dimensions}.",
         )
-    return _found(entity, *nearest(call.root, index.info, vector, min(count, _NEIGHBOURS_MAX)))
+    return hits_chunk(entity, *nearest(call.root, index.info, vector, min(count, _NEIGHBOURS_MAX)))
 
 
 def _query(entity: str) -> Procedure:
@@ -149,6 +154,27 @@ _COMPARISONS: dict[str, Callable[[Any, Any], bool | None]] = {
 }
 
 
+def search_limit(limit: Any) -> int:
+    """How many hits a search gives at most. Raises ``CypherArgumentError`` for a bad limit."""
+    if type(limit) is not int or limit < 0:
+        raise CypherArgumentError(f"The LIMIT of SEARCH must be an integer from 0 on: {limit}")
+    return min(limit, _NEIGHBOURS_MAX)
+
+
+def search_vector(index: VectorIndex, query: Any) -> Floats:
+    """Normalise the vector of a search. Raises ``CypherTypeError`` if it does not fit the index."""
+    numbers = numbers_of(query)
+    vector = None if numbers is None else index.normalised(numbers)
+    if vector is None:
+        raise CypherTypeError("SEARCH needs a vector, or a list of numbers, with a direction.")
+    if index.dimensions not in (None, len(vector)):
+        raise CypherTypeError(
+            f"Vector index '{index.info.name}' has a configured dimensionality of"
+            f" {index.dimensions}, but the provided vector has dimension {len(vector)}."
+        )
+    return vector
+
+
 def _search(entity: str, name: str) -> Procedure:
     """The procedure to which the parser rewrites SEARCH (``parser/clauses/search.py``)."""
 
@@ -165,23 +191,15 @@ def _search(entity: str, name: str) -> Procedure:
                 raise SchemaError(
                     f"The property `{key}` is not an additional property for vector search with"
                     f" filters on the vector index `{index_name}`. Name it after WITH when the"
-                    " index is created, or put the condition behind the brackets.",
+                    " index is created, or put the condition in the WHERE of MATCH and write"
+                    " AMONG MATCHES in place of IN.",
                     code="Neo.ClientError.Statement.PropertyNotFound",
                 )
-        if type(limit) is not int or limit < 0:
-            raise CypherArgumentError(f"The LIMIT of SEARCH must be an integer from 0 on: {limit}")
+        count = search_limit(limit)
         assert isinstance(index, VectorIndex)
-        numbers = numbers_of(query)
-        vector = None if numbers is None else index.normalised(numbers)
-        if query is not None and vector is None:
-            raise CypherTypeError("SEARCH needs a vector, or a list of numbers, with a direction.")
-        if vector is None or not limit:
-            return [_found(entity, np.empty(0, np.int64), np.empty(0, np.float32))]
-        if index.dimensions not in (None, len(vector)):
-            raise CypherTypeError(
-                f"Vector index '{index_name}' has a configured dimensionality of"
-                f" {index.dimensions}, but the provided vector has dimension {len(vector)}."
-            )
+        if query is None or not count:
+            return [hits_chunk(entity, np.empty(0, np.int64), np.empty(0, np.float32))]
+        vector = search_vector(index, query)
         index.wait(call.budget.check)
         root = call.root
         read = root.node_property if entity == NODE else root.relationship_property
@@ -194,8 +212,9 @@ def _search(entity: str, name: str) -> Procedure:
                 kept &= np.array([bool(holds(each, value)) for each in read(ids, key).to_list()])
             return kept
 
-        count = min(limit, _NEIGHBOURS_MAX)
-        return [_found(entity, *nearest(root, index.info, vector, count, keep if tests else None))]
+        return [
+            hits_chunk(entity, *nearest(root, index.info, vector, count, keep if tests else None))
+        ]
 
     inputs = (("index", "string"), ("vector", "any"), ("limit", "any"), ("tests", "list"))
     return Procedure(name, inputs, ((entity, entity), ("score", "float")), compute=search)

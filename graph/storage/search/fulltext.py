@@ -33,6 +33,8 @@ __all__ = ["find_texts"]
 _NONE: Final = Documents(np.empty(0, np.int64), np.empty(0, np.float64))
 # Terms that a fuzzy one may stand for, the nearest first.
 _EXPANSIONS_MAX: Final = 50
+# Words of a plain text; each costs a search, as a clause of a query does.
+_WORDS_MAX: Final = 1_024
 # Documents that the root is asked about at a time; most callers want a few.
 _VERIFIED_ROWS: Final = 32
 _VERIFIED_ROWS_MAX: Final = 4_096
@@ -53,6 +55,9 @@ def find_texts(
     check: Check,
     analyzer: str | None = None,
     wanted: int | None = None,
+    *,
+    is_plain: bool = False,
+    owners: IntArray | None = None,
 ) -> Iterator[Documents]:
     """Run a full-text query, and yield matching entities and scores in batches, best first.
 
@@ -60,6 +65,8 @@ def find_texts(
         check: called between pieces of work; raises when time is up.
         analyzer: what cuts the query into terms, if not that of the index.
         wanted: after so many the caller will stop, as far as it knows.
+        is_plain: the query is a person's text, of which any word counts, and has no syntax.
+        owners: the only entities to find, ascending and distinct. Their scores stay the same.
 
     Raises:
         CypherArgumentError: the query cannot be read.
@@ -67,27 +74,33 @@ def find_texts(
     index = root.serving_index(info)
     assert isinstance(index, FulltextIndex), "only a full-text index knows words"
     name = analyzer or str(dict(info.options).get("fulltext.analyzer", DEFAULT_ANALYZER))
-    search, parsed = _Search(index, check, name), q.parse_query(query, ANALYZERS[name].normalize)
+    search = _Search(index, check, name)
+    parsed = search.plain(query) if is_plain else q.parse_query(query, ANALYZERS[name].normalize)
     seen: set[int] = set()
     size = _VERIFIED_ROWS if wanted is None else wanted + _SPARE
     found, whole = None, False
     if wanted is not None and len(index.texts) >= _COMMON:
         found, whole = search.best(parsed, size)
     if found is not None:
-        yield from _verified_hits(root, index, found, size, seen, check)
+        yield from _verified_hits(root, index, found, owners, size, seen, check)
     if not whole:
-        yield from _verified_hits(root, index, search.run(parsed) or _NONE, size, seen, check)
+        found = search.run(parsed) or _NONE
+        yield from _verified_hits(root, index, found, owners, size, seen, check)
 
 
 def _verified_hits(
     root: GraphReads,
     index: FulltextIndex,
     found: Documents,
+    owners: IntArray | None,
     size: int,
     seen: set[int],
     check: Check,
 ) -> Iterator[Documents]:
     """Yield the documents whose entities still have their text, best first, unless ``seen``."""
+    if owners is not None:
+        inside = among(index.owners[found.numbers], owners)
+        found = Documents(found.numbers[inside], found.scores[inside])
     ids, scores = index.owners[found.numbers], found.scores.astype(np.float32).astype(np.float64)
     for rows in _best_first(ids, scores, size):
         check()
@@ -140,6 +153,14 @@ class _Search:
         self._index = index
         self._check = check
         self._analyze = index.analyze if analyzer is None else find_analyzer(analyzer)
+
+    def plain(self, text: str) -> q.Query:
+        """The query for any word of a text. Raises ``CypherArgumentError`` for a very long one."""
+        if len(self._analyze(text)) > _WORDS_MAX:
+            raise CypherArgumentError(
+                f"The text to search for has more than {_WORDS_MAX:,} words. Pass a part of it."
+            )
+        return q.Words(text=text)
 
     def run(self, query: q.Query) -> Documents | None:
         self._check()
@@ -262,6 +283,7 @@ class _Search:
         )
 
     def _term(self, field: str, term: str) -> Documents:
+        self._check()
         of = self._index.fields[field]
         numbers, frequencies = of.posting(term)
         if not len(numbers):

@@ -12,19 +12,32 @@ It is written as a call, whose rows MATCH and its WHERE then test::
 The WHERE inside the brackets chooses among all vectors, so it loses none of the five; what it may
 say is a comparison of a property with a value, or several joined by AND. A FULLTEXT INDEX has no
 such WHERE, and the call is that of ``db.index.fulltext.queryNodes``.
+
+With AMONG MATCHES in place of IN, the call gets the ids that the pattern matches, and ranks only
+those. Ids take far less memory than rows, so the pattern is matched again from the few best::
+
+    CALL `@rayft.search.nodes`([['plots', 'vector', $v]], 5,
+        COLLECT { MATCH (p)-->(m) RETURN DISTINCT id(m) }) YIELD node AS m, score AS s
+    MATCH (p)-->(m)
+
+The same procedure answers for PLAIN TEXT and for several indexes.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Final
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from rayft.graph.cypher.syntax import (
     Binary,
     CallProcedure,
     CallSubquery,
+    Clause,
+    CollectSubquery,
     Comparison,
     Expression,
+    FunctionCall,
     IsNull,
     ListLiteral,
     Literal,
@@ -38,11 +51,14 @@ from rayft.graph.cypher.syntax import (
     SingleQuery,
     Variable,
 )
+from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import all_of, descendants, free_variables
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.parser import Parser
 
-__all__ = ["SEARCH_NODES", "SEARCH_RELATIONSHIPS", "as_one_clause", "read_search"]
+__all__ = ["SEARCH_NODES", "SEARCH_RELATIONSHIPS", "read_search"]
 
 # Nobody can write such a name.
 SEARCH_NODES: Final = "@search nodes"
@@ -54,49 +70,140 @@ _TEXT_RELATIONSHIPS: Final = "db.index.fulltext.queryRelationships"
 _FLIPPED: Final = {"=": "=", "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
-def read_search(parser: Parser, match: Match) -> CallProcedure | None:
-    """The call that a SEARCH means, if one follows the patterns of MATCH."""
+class _Source(NamedTuple):
+    """An index, and what it is asked for. ``form`` is "vector", "lucene" or "text"."""
+
+    name: str
+    form: str
+    query: Expression
+
+
+def read_search(parser: Parser, match: Match) -> tuple[Clause | None, Clause]:
+    """Read the SEARCH of a MATCH, if it has one. Returns the one or two clauses that they mean."""
     at = parser.at
     if not parser.accept_word("SEARCH"):
-        return None
-    nodes = [node for path in match.patterns for node in path.nodes]
-    steps = [step for path in match.patterns for step in path.singles]
+        return None, match
     variable = parser.name("the variable of the MATCH")
-    names = [*(node.variable for node in nodes), *(step.variable for step in steps)]
-    bound = [each for each in names if each is not None]
-    if bound != [variable] or len(match.patterns) != 1 or len(nodes) > 2:
+    is_among = not parser.accept("IN")
+    entity = _entity(parser, match, variable, is_among, at)
+    if not is_among:
+        _check_alone(parser, match, variable, entity, at)
+    elif not (parser.accept_word("AMONG") and parser.accept_word("MATCHES")):
+        parser.fail("IN", "AMONG MATCHES")
+    name, arguments = _brackets(parser, variable, entity, is_among)
+    yields, score = [(entity, variable)], None
+    if parser.accept_word("SCORE"):
+        parser.expect("AS")
+        score = parser.record_variable(parser.any_name("a variable"))
+        yields.append(("score", score))
+    after = parser.expression() if parser.accept("WHERE") else None
+    match = replace(match, where=all_of(each for each in (match.where, after) if each is not None))
+    if is_among:
+        arguments += (_candidates(parser, match, variable, score, at),)
+        match = replace(match, hints=())
+    call = CallProcedure(name, arguments, tuple(yields), None, position=match.position)
+    if not match.optional:
+        return call, match
+    # Only the analysis knows which other variables are new, so OPTIONAL MATCH binds them.
+    found = _optional(call, match, distinct=is_among)
+    return (found, match) if is_among else (None, found)
+
+
+def _entity(parser: Parser, match: Match, variable: str, is_among: bool, at: int) -> str:
+    """Whether the variable of a SEARCH is a "node" or a "relationship"."""
+    entities: dict[str | None, str] = {}
+    for path in match.patterns:
+        entities |= {step.variable: "relationship" for step in path.singles if step.hops is None}
+        entities |= {node.variable: "node" for node in path.nodes}
+    # To bind the inside of a shortest path beforehand would change which path is shortest.
+    shortest = [path for path in match.patterns if is_among and (path.selector or path.shortest)]
+    inside = [node.variable for path in shortest for node in path.nodes[1:-1]]
+    inside += [step.variable for path in shortest for step in path.singles]
+    if variable not in entities or variable in inside:
         parser.error(
-            "MATCH with SEARCH has one variable, which SEARCH is about: one node, or one"
-            " relationship between nodes without variables. Write another MATCH for the rest",
+            f"SEARCH needs `{variable}` to be one node or relationship of its MATCH, and not inside"
+            " a repeated or shortest path. To search any list of nodes, call"
+            " rayft.search.nodes(queries, limit, {among: list})",
             at=at,
         )
-    parser.expect("IN")
+    return entities[variable]
+
+
+def _check_alone(parser: Parser, match: Match, variable: str, entity: str, at: int) -> None:
+    """Refuse a pattern for SEARCH ... IN that is more than its node or relationship."""
+    path, *others = match.patterns
+    names = [*(node.variable for node in path.nodes), *(step.variable for step in path.singles)]
+    is_longer = len(path.nodes) > 2 or (entity == "node" and path.singles)
+    if others or is_longer or [each for each in names if each is not None] != [variable]:
+        parser.error(
+            "SEARCH ... IN takes the best of a whole index, so its MATCH is one node, or one"
+            " relationship between nodes without variables. For the best that this pattern matches,"
+            f" write SEARCH {variable} AMONG MATCHES (...)",
+            at=at,
+        )
+
+
+def _brackets(
+    parser: Parser, variable: str, entity: str, is_among: bool
+) -> tuple[str, tuple[Expression, ...]]:
+    """Read the brackets of a SEARCH, and return the name and the arguments of its procedure."""
     parser.expect("(")
-    texts = parser.accept_word("FULLTEXT")
-    if not texts and not parser.accept_word("VECTOR"):
+    sources = [_source(parser)]
+    while parser.accept(","):
+        sources.append(_source(parser))
+    name, form, query = sources[0]
+    is_ranked = is_among or len(sources) > 1 or form == "text"
+    if (is_ranked or form != "vector") and parser.kinds[parser.at] == "WHERE":
+        parser.error(
+            "This SEARCH has no WHERE in its brackets. Put the condition in the WHERE of MATCH,"
+            f" which SEARCH {variable} AMONG MATCHES (...) applies before its LIMIT"
+        )
+    tests = tuple(_tests(parser, variable, parser.expression())) if parser.accept("WHERE") else ()
+    parser.expect("LIMIT")
+    limit = parser.expression()
+    parser.expect(")")
+    if is_ranked:
+        listed = [ListLiteral((Literal(s.name), Literal(s.form), s.query)) for s in sources]
+        return RANKED_SEARCHES[entity], (ListLiteral(tuple(listed)), limit)
+    if form == "vector":
+        called = SEARCH_NODES if entity == "node" else SEARCH_RELATIONSHIPS
+        return called, (Literal(name), query, limit, ListLiteral(tests))
+    called = _TEXT_NODES if entity == "node" else _TEXT_RELATIONSHIPS
+    return called, (Literal(name), query, MapLiteral((("limit", limit),)))
+
+
+def _source(parser: Parser) -> _Source:
+    form = "lucene" if parser.accept_word("FULLTEXT") else "vector"
+    if form == "vector" and not parser.accept_word("VECTOR"):
         parser.fail("VECTOR INDEX", "FULLTEXT INDEX")
     parser.expect("INDEX")
     name = parser.any_name("the name of an index")
     parser.expect("FOR")
-    wanted = parser.expression()
-    where = parser.expression() if not texts and parser.accept("WHERE") else None
-    tests = () if where is None else tuple(_tests(parser, variable, where))
-    parser.expect("LIMIT")
-    limit = parser.expression()
-    if not parser.accept(")"):
-        parser.fail("')'")
-    yields = [("relationship" if steps else "node", variable)]
-    if parser.accept_word("SCORE"):
-        parser.expect("AS")
-        yields.append(("score", parser.record_variable(parser.any_name("a variable"))))
-    if texts:
-        called = _TEXT_RELATIONSHIPS if steps else _TEXT_NODES
-        options = MapLiteral((("limit", limit),))
-        arguments: tuple[Expression, ...] = (Literal(name), wanted, options)
+    begin = parser.at
+    if form == "lucene" and parser.accept_word("PLAIN") and parser.accept_any("TEXT"):
+        form = "text"
     else:
-        called = SEARCH_RELATIONSHIPS if steps else SEARCH_NODES
-        arguments = (Literal(name), wanted, limit, ListLiteral(tests))
-    return CallProcedure(called, arguments, tuple(yields), None, position=match.position)
+        parser.at = begin  # a variable may be called plain
+    return _Source(name, form, parser.expression())
+
+
+def _candidates(
+    parser: Parser, match: Match, variable: str, score: str | None, at: int
+) -> Expression:
+    """The list of the ids that match, by all conditions but those on the score."""
+    for node in descendants(match):
+        # Each level would double the size of the statement.
+        if isinstance(node, CallProcedure) and node.name in RANKED_SEARCHES.values():
+            parser.error(
+                "SEARCH ... AMONG MATCHES cannot have this other SEARCH in its conditions."
+                " Run that one in an earlier MATCH",
+                at=at,
+            )
+    where = all_of(each for each in conjuncts(match.where) if score not in free_variables(each))
+    item = ProjectionItem(FunctionCall("id", (Variable(variable),)), f"id({variable})", True)
+    ending = Return(Projection((item,), False, True, (), None, None), position=match.position)
+    body = SingleQuery((replace(match, where=where, optional=False), ending))
+    return CollectSubquery(Query((body,), ()), position=match.position)
 
 
 def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Expression]:
@@ -122,7 +229,8 @@ def _tests(parser: Parser, variable: str, where: Expression) -> Iterator[Express
     if key is None:
         parser.error(
             f"The WHERE of SEARCH compares properties of `{variable}` with values by =, <, <=, >,"
-            " >=, IN or IS NULL, joined by AND. Other conditions can stand after the brackets",
+            " >=, IN or IS NULL, joined by AND. Put other conditions in the WHERE of MATCH,"
+            f" and write SEARCH {variable} AMONG MATCHES (...)",
         )
     yield ListLiteral((Literal(key), Literal(operator), value))
 
@@ -133,12 +241,12 @@ def _key(variable: str, expression: Expression) -> str | None:
     return None
 
 
-def as_one_clause(call: CallProcedure, match: Match) -> CallSubquery:
+def _optional(call: CallProcedure, match: Match, *, distinct: bool) -> CallSubquery:
     """OPTIONAL MATCH with SEARCH: a subquery that gives a row of nulls if it finds nothing."""
     items = tuple(
         ProjectionItem(Variable(name), name, True, position=match.position)
         for _, name in call.yields or ()
     )
-    ending = Return(Projection(items, False, False, (), None, None), position=match.position)
+    ending = Return(Projection(items, False, distinct, (), None, None), position=match.position)
     body = SingleQuery((call, Match(match.patterns, match.where, False, match.hints), ending))
     return CallSubquery(Query((body,), ()), (), True, True, position=match.position)

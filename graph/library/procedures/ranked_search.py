@@ -1,0 +1,163 @@
+"""``rayft.search.*``: the best hits of one or more indexes, among all entities or given ones.
+
+The scores of different indexes cannot be compared, so their ranks are added up by reciprocal rank
+fusion (Cormack, Clarke and Büttcher 2009). SEARCH calls hidden procedures of the same names, which
+need the same privilege (``parser/clauses/search.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+import numpy as np
+
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.cypher.syntax.clauses import RANKED_SEARCHES
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, SchemaError
+from rayft.graph.library.procedures.vector_procedures import hits_chunk, search_limit, search_vector
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.index.entries import Index
+from rayft.graph.storage.index.vectors import VectorIndex
+from rayft.graph.storage.index.words import Scores
+from rayft.graph.storage.schema import FULLTEXT, NODE, VECTOR
+from rayft.graph.storage.search.fulltext import find_texts
+from rayft.graph.storage.search.nearest import nearest, nearest_among
+from rayft.graph.values.references import NodeRef, RelationshipRef
+from rayft.graph.values.semantics import type_name
+from rayft.graph.values.vector import Chunk, IntArray
+
+__all__ = ["RANKED_CLAUSES", "RANKED_PROCEDURES"]
+
+# The paper's constant, which keeps one first place from outweighing several good ones.
+_RANK_OFFSET: Final = 60
+# Each index gives so many hits to a fusion, so that smaller limits agree on the order.
+_FUSED_MIN: Final = 100
+
+Hits = tuple[IntArray, Scores]  # the best first
+_NO_HITS: Final[Hits] = (np.empty(0, np.int64), np.empty(0, np.float64))
+
+
+class _Source(NamedTuple):
+    """An index, and what it is asked for."""
+
+    searched: Index
+    query: Any
+    is_plain: bool = True
+
+
+def _called(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
+    queries, limit, options = arguments
+    if not isinstance(queries, dict) or not queries:
+        raise CypherArgumentError(
+            "A search needs a map from the names of indexes to what they are asked for, such as"
+            " {titles: $text, embeddings: $vector}."
+        )
+    if not isinstance(options, dict) or options.keys() - {"among"}:
+        raise CypherArgumentError("The options of a search are a map whose only key is `among`.")
+    sources = [
+        _Source(_index(call, name, entity, (VECTOR, FULLTEXT)), query)
+        for name, query in queries.items()
+    ]
+    ids = _ids_of(entity, options["among"]) if options else None
+    return [hits_chunk(entity, *_ranked(call, sources, search_limit(limit), ids))]
+
+
+def _clause(entity: str, call: Call, arguments: tuple[Any, ...]) -> list[Chunk]:
+    listed, limit, ids = arguments
+    sources = []
+    for name, form, query in listed:
+        index = _index(call, name, entity, (VECTOR if form == "vector" else FULLTEXT,))
+        sources.append(_Source(index, query, form == "text"))
+    return [hits_chunk(entity, *_ranked(call, sources, search_limit(limit), ids))]
+
+
+def _index(call: Call, name: str, entity: str, kinds: tuple[str, ...]) -> Index:
+    index = call.root.schema.indexes.get(name)
+    if index is None or index.info.kind not in kinds or index.info.entity != entity:
+        raise SchemaError(
+            f"There is no {' or '.join(kinds)} index '{name}' on {entity}s. SHOW INDEXES lists"
+            " those that exist.",
+            code="Neo.ClientError.Schema.IndexNotFound",
+        )
+    return index
+
+
+def _ids_of(entity: str, given: Any) -> list[int]:
+    """The ids of a list of entities. Null is an empty list, so that it never widens a search."""
+    given = [] if given is None else given
+    allowed = {NodeRef if entity == NODE else RelationshipRef, type(None)}
+    if not isinstance(given, (list, tuple)) or not allowed.issuperset(map(type, given)):
+        raise CypherTypeError(f"`among` must be a list of {entity}s, as collect() makes it.")
+    return [each.id for each in given if each is not None]
+
+
+def _ranked(call: Call, sources: list[_Source], count: int, ids: Sequence[int] | None) -> Hits:
+    """The ``count`` best hits. An index whose query is null takes no part."""
+    asked = [source for source in sources if source.query is not None]
+    if not asked or not count:
+        return _NO_HITS
+    among = None if ids is None else distinct(np.array(ids, dtype=np.int64))
+    if len(asked) == 1:
+        return _hits(call, asked[0], count, among)
+    return _fused([_hits(call, each, max(count, _FUSED_MIN), among) for each in asked], count)
+
+
+def _hits(call: Call, source: _Source, count: int, among: IntArray | None) -> Hits:
+    index, query, is_plain = source
+    root, info, check = call.root, index.info, call.budget.check
+    check()
+    index.wait(check)
+    if isinstance(index, VectorIndex):
+        vector = search_vector(index, query)
+        if among is None:
+            ids, scores = nearest(root, info, vector, count)
+        else:
+            ids, scores = nearest_among(root, info, vector, count, among, check)
+        return ids, scores.astype(np.float64)
+    if not isinstance(query, str):
+        raise CypherTypeError(
+            f"The full-text index '{info.name}' needs a String to search for, but got"
+            f" {type_name(query)}."
+        )
+    parts, left = [_NO_HITS], count
+    for found in find_texts(root, info, query, check, None, count, is_plain=is_plain, owners=among):
+        parts.append((found.numbers[:left], found.scores[:left]))
+        left -= len(found.numbers)
+        if left <= 0:
+            break
+    return np.concatenate([part[0] for part in parts]), np.concatenate([part[1] for part in parts])
+
+
+def _fused(rankings: list[Hits], count: int) -> Hits:
+    """Add up reciprocal ranks. Equal scores share a rank, so another index decides between them."""
+    ranks = np.concatenate([1 + np.searchsorted(-scores, -scores) for _, scores in rankings])
+    ids, places = np.unique(np.concatenate([ids for ids, _ in rankings]), return_inverse=True)
+    sums = np.bincount(places, 1 / (_RANK_OFFSET + ranks)).astype(np.float64)
+    best = np.lexsort((ids, -sums))[:count]
+    return ids[best], sums[best]
+
+
+RANKED_PROCEDURES: Procedures = {
+    hidden[1:]: Procedure(
+        hidden[1:],
+        (("queries", "map"), ("limit", "integer"), ("options", "map")),
+        ((entity, entity), ("score", "float")),
+        compute=partial(_called, entity),
+        defaults=({},),
+        description=f"The best {entity}s for a plain text, a vector or both, the best first.",
+    )
+    for entity, hidden in RANKED_SEARCHES.items()
+}
+
+RANKED_CLAUSES: Procedures = {
+    hidden: Procedure(
+        hidden,
+        (("sources", "list"), ("limit", "any"), ("ids", "list")),
+        ((entity, entity), ("score", "float")),
+        compute=partial(_clause, entity),
+        defaults=(None,),
+    )
+    for entity, hidden in RANKED_SEARCHES.items()
+}
