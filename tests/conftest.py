@@ -10,8 +10,10 @@ from __future__ import annotations
 import faulthandler
 import gc
 import os
+import runpy
 import signal
 import sys
+from pathlib import Path
 
 import pytest
 from hypothesis import settings
@@ -37,6 +39,7 @@ STDERR = pytest.StashKey[int]()
 
 
 def pytest_addoption(parser):
+    parser.addoption("--cores", type=int, help="use the defaults of a host with so many cores")
     parser.addoption(
         "--generated",
         action="store_true",
@@ -46,6 +49,11 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.stash[STDERR] = os.dup(2)  # output is not captured yet
+    if cores := config.getoption("cores"):
+        folder = Path(__file__).with_name("large_host")
+        paths = filter(None, [str(folder), os.environ.get("PYTHONPATH")])
+        os.environ.update(RAYFT_TEST_CORES=str(cores), PYTHONPATH=os.pathsep.join(paths))
+        runpy.run_path(str(folder / "sitecustomize.py"))
     if config.getoption("generated"):
         from rayft.graph.cypher.codegen import ALWAYS
         from rayft.graph.engine import Engine

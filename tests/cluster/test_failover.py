@@ -25,6 +25,7 @@ from neo4j.exceptions import DriverError, Neo4jError, TransientError
 from running import SERVERS, Cluster, eventually, values
 
 import rayft
+from tests.cluster.gateways import gateway_pids
 from tests.gateway.browser import opened_page
 
 pytestmark = pytest.mark.cluster
@@ -246,8 +247,7 @@ def test_changes_are_read_once_while_the_leader_is_killed(cluster: Cluster) -> N
 
 def test_a_killed_gateway_comes_back(cluster: Cluster) -> None:
     cluster.wait_until_whole()
-    gateways = {p for p, words in cluster.place.processes().items() if "GatewayActor" in words}
-    assert len(gateways) == 3
+    gateways = {gateway_pids(cluster.place, server)[0] for server in SERVERS}
     for process in gateways:
         os.kill(process, signal.SIGKILL)
     eventually(lambda: gateways.isdisjoint(cluster.place.processes()), "the gateways are gone")

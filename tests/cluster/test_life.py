@@ -11,7 +11,10 @@ from pathlib import Path
 import pytest
 from running import SERVERS, START_SECONDS, Cluster, Place, eventually, free_ports
 
+from rayft.actors.database.readers import sizing
 from rayft.actors.database.storage.data_directory import DataDirectory
+from rayft.actors.platform.process_memory import machine_bytes
+from tests.cluster.gateways import gateway_pids
 
 pytestmark = pytest.mark.cluster
 
@@ -35,15 +38,20 @@ def test_a_start_says_where_bolt_listens_who_leads_and_where_the_data_lies(
     cluster.command.wait_for(rf"^server {leader} leads \(term \d+\)")
 
 
+def test_the_defaults_follow_the_cores(cluster: Cluster, pytestconfig: pytest.Config) -> None:
+    cores, servers = pytestconfig.getoption("cores") or sizing.usable_cores(), len(SERVERS)
+    afforded = sizing.gateways_afforded(machine_bytes(), servers) if sys.platform == "linux" else 1
+    wanted = min(sizing.gateways_wanted(cores, servers), afforded)
+    assert sizing.usable_cores() == cores
+    eventually(lambda: len(gateway_pids(cluster.place, 1)) == wanted, "the gateway is complete")
+    if sizing.readers_max(cores, servers) >= sizing.PLENTY:
+        eventually((cluster.place.data / "server_1/log/reader_1.log").exists, "a reader runs")
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux has such scores")
 def test_servers_and_gateways_are_ended_no_sooner_than_their_command(cluster: Cluster) -> None:
     """When memory runs out; Ray would have its workers ended before everything else."""
-    found = {
-        process: words
-        for process, words in cluster.place.processes().items()
-        if words.startswith(("ray::ServerActor", "ray::GatewayActor"))
-    }
-    assert len(found) == 2 * len(SERVERS)
+    found = [*map(cluster.pid, SERVERS), *gateway_pids(cluster.place, 1).values()]
     scores = [Path(f"/proc/{process}/oom_score_adj").read_text() for process in found]
     own = Path(f"/proc/{cluster.command.process.pid}/oom_score_adj").read_text()
     assert set(scores) == {own}

@@ -70,7 +70,7 @@ def _runs(name: str, workloads: Sequence[str], plan: Plan, readers: int) -> Iter
     waiting = list(workloads)
     while waiting:
         deployment = NEMESES[name].deployment_for()
-        deployment.readers = readers or deployment.readers
+        deployment.readers = max(readers, deployment.readers)
         with deployment:
             while waiting:
                 workload = waiting.pop(0)

@@ -27,6 +27,7 @@ from pathlib import Path
 import neo4j
 
 from tests.cluster import running
+from tests.cluster.gateways import gateway_pids
 from tests.cluster.running import Command, Place, eventually, free_ports
 
 from .network import Network
@@ -40,7 +41,7 @@ RPC_PORT = 7001
 WHOLE_SECONDS = 90.0
 IDS_MAX = 60  # servers that one cluster may see in its life; each has a Bolt port of its own
 
-_DEATH = re.compile(r"^(server|gateway) (\d+) has died")
+_DEATH = re.compile(r"^(?:process \d+ of )?(server|gateway) (\d+) has died")
 # In the logs of Ray's processes, where our own code writes what nobody caught.
 _TROUBLE = re.compile(
     r"Traceback \(most recent call last\)|Task exception was never retrieved|AssertionError"
@@ -133,6 +134,11 @@ class Deployment(ABC):
     def pause(self, servers: Collection[int]) -> list[int]:
         """SIGSTOP the servers' processes; their ids."""
         return [p for server in servers if (p := self.pid(server)) and self._signal_pause(p)]
+
+    def pause_gateway(self, server: int, number: int) -> bool:
+        """SIGSTOP a process of a server's gateway. Whether there was one."""
+        process = gateway_pids(self.place, server).get(number)
+        return process is not None and self._signal_pause(process)
 
     def harm_reader(self, server: int, *, kills: bool) -> bool:
         """SIGKILL or SIGSTOP a server's first reader. Whether there was one."""

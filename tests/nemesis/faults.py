@@ -1,4 +1,4 @@
-"""What happens to a cluster while its clients work: nine kinds of faults, each undone in time.
+"""What happens to a cluster while its clients work: ten kinds of faults, each undone in time.
 
 A ``Nemesis`` injects a fault and heals it, again and again, from a thread of its own; what it does
 next is drawn from its own randomness. A fault counts when it was seen to have happened: a process
@@ -14,7 +14,8 @@ isolate-leader    cut the leader off, both ways, or make it deaf, or mute
 slow-link         delay, jitter and loss on some links, or all
 membership        transfer the leadership, add, remove and replace servers
 snapshots         a log compacted every few entries, and servers that have to catch up by snapshot
-readers           SIGKILL or SIGSTOP a reader, mostly the leader's
+readers           SIGSTOP and SIGKILL a reader in turn, mostly the leader's
+gateways          SIGSTOP a further process of a gateway and its first one in turn
 ================  ==================================================================================
 """
 
@@ -26,6 +27,8 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import ClassVar
 
+from rayft.actors.database.readers.sizing import gateways_afforded
+from rayft.actors.platform.process_memory import machine_bytes
 from tests.cluster.running import eventually
 
 from .deployment import Deployment, Hosts, OneCommand
@@ -137,13 +140,28 @@ class Readers(Nemesis):
         return OneCommand(readers=1, **RAFT)
 
     def inject(self) -> None:
-        deployment, kills = self.deployment, self.rng.random() < 0.5
+        deployment, kills = self.deployment, len(self.happened) % 2 == 1
         server = self.rng.choice([deployment.leader()] * 3 + deployment.members)
         if deployment.harm_reader(server, kills=kills):
             self.happened.append(f"{'killed' if kills else 'paused'} the reader of {server}")
 
     def heal(self) -> None:
         self.deployment.resume()
+
+
+class Gateways(Readers):
+    name = "gateways"
+
+    @classmethod
+    def deployment_for(cls) -> Deployment:
+        if gateways_afforded(machine_bytes(), 3) < 2:
+            raise Impossible("this machine has too little memory for further gateway processes")
+        return OneCommand(readers=4, **RAFT)  # a gateway has a process for every two
+
+    def inject(self) -> None:
+        server, number = self.rng.choice(self.deployment.members), 1 - len(self.happened) % 2
+        if self.deployment.pause_gateway(server, number):
+            self.happened.append(f"paused process {number} of gateway {server}")
 
 
 def _is_stopped(process: int) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from .faults import (
+    Gateways,
     IsolateLeader,
     KillAll,
     KillLeader,
@@ -23,6 +24,7 @@ NEMESES: dict[str, type[Nemesis]] = {
         Pause,
         Snapshots,
         Readers,
+        Gateways,
         Membership,
         PartitionHalves,
         IsolateLeader,

@@ -49,6 +49,7 @@ from rayft.actors.database.gateway.security.audit import AuditLog, AuditTrail, o
 from rayft.actors.database.gateway.security.handle_access import (
     HandleListener,
 )
+from rayft.actors.database.readers.sizing import usable_cores
 from rayft.actors.database.rpc.codec import decode_replies
 from rayft.actors.database.rpc.introduction import Introduction
 from rayft.actors.database.rpc.pulse import PulseReader
@@ -321,7 +322,7 @@ class Gateway:
     def _note_local(self, server_id: int) -> None:
         """Note that a server runs on the gateway's machine."""
         if (server := self._view.servers.get(server_id)) is not None:
-            server.shares_processors = (os.cpu_count() or 1) < SPREAD_READS_PROCESSORS_MIN
+            server.shares_processors = usable_cores() < SPREAD_READS_PROCESSORS_MIN
             self._router.watch_readers(server_id)
 
     def _connect_reader(

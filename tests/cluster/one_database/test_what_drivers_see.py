@@ -15,12 +15,10 @@ import signal
 import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import suppress
 from itertools import count
 from pathlib import Path
 from typing import Any
 
-import psutil
 import pytest
 from running import SERVERS, Cluster, eventually, values
 
@@ -37,6 +35,7 @@ from tests.bolt.conformance.steps import (
     take,
 )
 from tests.bolt.conformance.suite import Runner
+from tests.cluster.gateways import gateway_pids
 
 pytestmark = pytest.mark.cluster
 
@@ -48,6 +47,8 @@ REPLICATION_SECONDS = 5.0
 DONE = "done"
 ROWS_LOST = "TransactionCommitFailed"
 GONE = {"Python": "NotALeader", "JavaScript": "SessionExpired"}  # as its routing driver names it
+# A host with many cores may run a read in a reader, which ends with its server.
+READ_GONE = {driver: f"{name}, LeaderSwitch" for driver, name in GONE.items()}
 # The drivers' own names for a lost connection. The outcome of a write is not known then.
 LOST = "SessionExpired, ServiceUnavailable, IncompleteCommit"
 # A driver may try the address that it knew once more, and give up if it is no managed transaction.
@@ -55,7 +56,7 @@ DONE_OR_LOST = f"{DONE}, {LOST}"
 
 # What is done -> what is seen if the leader, or its gateway, was killed before.
 BEFORE: dict[str, tuple[Any, Any]] = {
-    "the next rows of a read": (GONE, LOST),
+    "the next rows of a read": (READ_GONE, LOST),
     "the next rows of a committed write": (ROWS_LOST, LOST),
     "a query in an open transaction": (GONE, LOST),
     "COMMIT": (GONE, LOST),
@@ -203,7 +204,7 @@ def kill_gateway(cluster: Cluster, server: int) -> None:
             return writers != [cluster.address(server)]
 
         with cluster.without_restarts():
-            os.kill(gateway_of(cluster, server), signal.SIGKILL)
+            os.kill(gateway_pids(cluster.place, server)[0], signal.SIGKILL)
             eventually(noticed, "the gateway is missed")
 
 
@@ -255,7 +256,7 @@ def hold(
     written to the graph.
     """
     leader = cluster.wait_until_whole()
-    gateway = gateway_of(cluster, leader)
+    gateway = gateway_pids(cluster.place, leader)[0]
     followers = [server for server in SERVERS if server != leader]
     playing = client.play(steps_of(action, str(file), file.name))
     eventually(file.with_name(f"{file.name}.here").exists, "the driver is ready")
@@ -290,16 +291,3 @@ def logged(cluster: Cluster, server: int, text: str) -> bool:
     """Whether a text stands in a server's log on the disk."""
     folder = cluster.place.data / f"server_{server}"
     return any(text.encode() in path.read_bytes() for path in folder.rglob("*.wal"))
-
-
-def gateway_of(cluster: Cluster, server: int) -> int:
-    """The process that listens on a server's Bolt port."""
-    port = cluster.first_port + server - 1
-    # psutil 6 has renamed this.
-    sockets = getattr(psutil.Process, "net_connections", None) or psutil.Process.connections
-    for process in cluster.place.processes():
-        with suppress(psutil.Error):  # it has ended meanwhile
-            found = sockets(psutil.Process(process), "tcp4")
-            if any(one.status == psutil.CONN_LISTEN and one.laddr.port == port for one in found):
-                return process
-    raise AssertionError(f"no process of the place listens on {port}")
