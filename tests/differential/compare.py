@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from math import inf
 from random import Random
 from typing import Any
 from unittest.mock import patch
@@ -20,6 +21,7 @@ from unittest.mock import patch
 from neo4j.time import DateTime
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
+from rayft.graph.cypher.operators import memoize as memo_operator
 from rayft.graph.cypher.operators.counting import cycles, loading, operator, room
 from rayft.graph.cypher.operators.paths import reach
 from rayft.graph.cypher.planner import context, planner, writes
@@ -27,7 +29,13 @@ from rayft.graph.cypher.planner.access_paths import unions
 from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.planner.statistics import statistics_of
-from rayft.graph.cypher.rules import count_matches, separate_aggregates, stages
+from rayft.graph.cypher.rules import (
+    count_matches,
+    memoize,
+    separate_aggregates,
+    stages,
+    top_below_joins,
+)
 from rayft.graph.cypher.statements import prepared
 from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.engine import Engine, QueryLimits, Transaction
@@ -42,7 +50,7 @@ from tests.differential.ordered import SORTED, ordered_read
 from tests.differential.queries import Maker
 from tests.differential.shapes import shaped
 
-__all__ = ["Difference", "always_counting", "check_seed", "random_graph"]
+__all__ = ["Difference", "always_counting", "always_memoizing", "check_seed", "random_graph"]
 
 _NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 _INDEXES = (
@@ -78,6 +86,7 @@ class Way:
     literal: bool = False  # the planner takes clauses and predicates as they are written
     staged: bool = False  # even short plans are cut into stages
     counted: bool = False  # even few matches are counted, and not listed
+    memoized: bool = False  # even small branches run once for each key
     divided: bool = False  # a read runs in parts
 
 
@@ -87,12 +96,12 @@ _WAYS = (
     Way("as it is"),
     Way("indexes", indexes=True),
     Way("one row at a time, in stages", chunk_rows=1, staged=True),
-    Way("indexes, three rows at a time", indexes=True, chunk_rows=3),
-    Way("invented statistics, counted", invented=1, counted=True),
+    Way("indexes, three rows at a time, memoized", indexes=True, chunk_rows=3, memoized=True),
+    Way("invented statistics, counted, memoized", invented=1, memoized=True, counted=True),
     Way("invented statistics, indexes, no rewrites", rules=False, indexes=True, invented=2),
     Way("in parts", divided=True),
     Way("in parts, counted, indexes", divided=True, counted=True, indexes=True, chunk_rows=3),
-    Way("generated", generated=True),
+    Way("generated, memoized", memoized=True, generated=True),
     Way("generated, invented statistics, indexes", indexes=True, invented=3, generated=True),
 )
 
@@ -158,6 +167,24 @@ def always_counting(*, tiny: bool = False) -> Iterator[None]:
 
 
 @contextmanager
+def always_memoizing() -> Iterator[None]:
+    """Spare the subqueries and branches of small graphs their rows, as those of large ones."""
+    with (
+        patch.multiple(
+            memoize,
+            _ENTITIES_MIN=0,
+            _WORK_MIN=0,
+            _GAIN_MIN=0,
+            _FIRST_WORK_MIN=0,
+            _ONE_DEGREE_MAX=inf,
+        ),
+        patch.multiple(memo_operator, _ROWS_MIN=0, _REPEATS_MIN=1),
+        patch.object(top_below_joins, "_ROWS_MIN", 0),
+    ):
+        yield
+
+
+@contextmanager
 def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
     with ExitStack() as stack:
         if not way.rules:
@@ -166,6 +193,8 @@ def _engine_of(way: Way, seed: int) -> Iterator[Engine]:
             stack.enter_context(patch.object(owner, name, plain))
         if way.counted:
             stack.enter_context(always_counting(tiny=way.chunk_rows < 10))
+        if way.memoized:
+            stack.enter_context(always_memoizing())
         if way.staged:
             stack.enter_context(patch.multiple(stages, _UNCUT_DEPTH_MAX=0, _STAGE_STEPS=3))
         if way.chunk_rows < 10:  # the few trails of a small graph are searched like many

@@ -76,6 +76,7 @@ _COLUMNS: dict[type, Callable[[Any], _Use]] = {
     p.ExpandEnds: lambda s: ((s.target,), (s.source,)),
     p.InPart: lambda s: ((), (s.variable,)),
     p.KeepOrder: lambda s: (columns_of(s.inner), ()),
+    p.Memoize: lambda s: (s.names, s.keys),
     p.Optional: lambda s: (dict(s.nulls), ()),
     p.RelationshipScan: lambda s: ((s.variable, s.source, s.target), ()),
     p.Repeat: lambda s: _between(s, (True, s.into), s.relationships, *s.lists),
@@ -179,7 +180,7 @@ def read_for(step: Any, asked: Iterable[str]) -> Names:
         read = read.intersection(step.imports)
     else:
         read |= free_variables(own_parts(step)).difference(p.STEP_COLUMNS)
-    if isinstance(step, (p.Create, p.Merge)):
+    if isinstance(step, (p.Create, p.Memoize, p.Merge)):
         read = (read - bound).union(getattr(step, "bound", ()))
     return read if isinstance(step, PROJECTIONS) else (needed - bound) | read
 

@@ -95,7 +95,7 @@ _NODES: tuple[tuple[_Effects, tuple[type[p.Plan], ...]], ...] = (
     (_Effects(_nothing, True), (p.Extend, p.Filter, p.Project, p.Prune, p.Sort, p.Unwind)),
     (_Effects(_nothing, True), (p.AsEntity, p.BoundRelationship, p.BuildPath, p.StepNodes)),
     (_Effects(_nothing, True), (p.AccessUnion, p.Cartesian, p.HashJoin, p.Repeat, p.SelectPaths)),
-    (_Effects(_nothing, True), (p.Apply, p.Optional, p.Recall, p.RollUp, p.SemiApply)),
+    (_Effects(_nothing, True), (p.Apply, p.Memoize, p.Optional, p.Recall, p.RollUp, p.SemiApply)),
     (_Effects(_types, True), (p.Degree, p.Expand, p.ShortestPath, p.VariableExpand)),
     (_Effects(_types, True), (p.RelationshipScan,)),
     (_Effects(lambda scan: frozenset((_ANY_TYPE,)), True), (p.DynamicTypeScan,)),

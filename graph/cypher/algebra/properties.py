@@ -12,7 +12,7 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import SCANS, bound_by
 from rayft.graph.cypher.algebra.effects import is_write
-from rayft.graph.cypher.plan.walk import chain_of
+from rayft.graph.cypher.plan.walk import chain_of, inner_plans
 from rayft.graph.cypher.syntax import Direction, Variable
 from rayft.graph.cypher.syntax.variables import Names
 
@@ -24,7 +24,9 @@ __all__ = [
     "key_behind",
     "key_of",
     "repeats_no_rows",
+    "sorts",
     "streams_in_order",
+    "work_of",
 ]
 
 # Columns in which no two rows agree; None if none are known. Without any, there is at most one row.
@@ -42,7 +44,7 @@ _ORDER_KEEPING = (*_STREAMS, *_ONE_FOR_ONE, p.Distinct, p.HashJoin)
 
 def repeats_no_rows(step: Any) -> bool:
     """Whether a step gives at most one row for each input row."""
-    if isinstance(step, (p.Apply, p.Optional)):
+    if isinstance(step, (p.Apply, p.Memoize, p.Optional)):
         return is_single(step.inner)
     if isinstance(step, (p.IdSeek, p.IndexSeek)):
         return step.unique if isinstance(step, p.IndexSeek) else not step.many
@@ -84,7 +86,7 @@ def _renamed(key: Key, items: Any) -> Key:
 
 def _own_key(step: Any) -> Key:
     """The key of the rows that a step gives for one input row."""
-    if isinstance(step, (p.Apply, p.Optional)):
+    if isinstance(step, (p.Apply, p.Memoize, p.Optional)):
         return key_of(step.inner)
     if isinstance(step, (p.Cartesian, p.HashJoin)):
         return key_of(step.right)
@@ -112,6 +114,8 @@ def keeps_order(step: p.Plan) -> bool:
     if isinstance(step, p.CountMatches):  # counts by a second node come in the order of ids
         is_by_row = step.apart and {*step.outputs} <= {step.pattern.nodes[0]}
         return is_by_row and all(map(keeps_order, chain_of(step.inner)))
+    if isinstance(step, p.Memoize):
+        return all(map(keeps_order, chain_of(step.inner)))
     return isinstance(step, _ORDER_KEEPING) or is_write(step)
 
 
@@ -122,9 +126,24 @@ def streams_in_order(plan: p.Plan, *, renumbered: bool) -> bool:
     numbered anew, as ``Recall`` needs it.
     """
     for step in chain_of(plan):
-        if isinstance(step, p.CountMatches):
+        if isinstance(step, (p.CountMatches, p.Memoize)):
             if not keeps_order(step) or not streams_in_order(step.inner, renumbered=renumbered):
                 return False
         elif not isinstance(step, _STREAMS) and not (renumbered and isinstance(step, p.Recall)):
             return False
     return True
+
+
+def sorts(step: p.Plan) -> bool:
+    """Whether a step gives its rows the order that an ORDER BY asks for."""
+    return isinstance(step, (p.Sort, p.Top)) or (isinstance(step, p.IndexRange) and step.ordered)
+
+
+def work_of(plan: p.Plan) -> float:
+    """The rows that all steps of a plan are expected to make, for one row of its argument."""
+    total = 0.0
+    for step in chain_of(plan):
+        is_dependent = hasattr(step, "inner") and not isinstance(step, p.CountMatches)
+        times = max(step.input.rows, 1.0) if is_dependent else 1.0
+        total += step.rows + times * sum(map(work_of, inner_plans(step)))
+    return total

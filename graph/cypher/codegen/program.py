@@ -67,6 +67,7 @@ _KNOWN_FIELDS: dict[type, str] = {
     p.IndexSeek: "variable label keys values unique entity",
     p.KeepOrder: "inner row",
     p.Limit: "limit skip exhaust",
+    p.Memoize: "inner row keys names equal",
     p.Merge: "match row nodes relationships path on_create on_match bound fast undirected",
     p.NodeLabelScan: "variable label equal",
     p.Optional: "inner row nulls",

@@ -99,6 +99,16 @@ def _count_matches(g: Generator, plan: p.CountMatches, enclosing: Enclosing) -> 
         yield found
 
 
+@contextmanager
+def _memoize(g: Generator, plan: p.Memoize, enclosing: Enclosing) -> Iterator[Row]:
+    """The few rows of a generated function's run need no memo."""
+    with (
+        g.rows(plan.input, enclosing) as row,
+        g.rows(plan.inner, Enclosing(row, enclosing.stops)) as found,
+    ):
+        yield {**row, **{name: found[name] for name in plan.names}}
+
+
 def _apply(g: Generator, plan: p.Apply, enclosing: Enclosing) -> AbstractContextManager[Row]:
     return (_writing_apply if plan.writes else _reading_apply)(g, plan, enclosing)
 
@@ -204,6 +214,7 @@ PRODUCERS = {
     p.SemiApply: _semi_apply,
     p.RollUp: _roll_up,
     p.CountMatches: _count_matches,
+    p.Memoize: _memoize,
     p.Apply: _apply,
     p.Cartesian: _cartesian,
     p.HashJoin: _hash_join,

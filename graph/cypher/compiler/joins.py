@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.properties import streams_in_order
+from rayft.graph.cypher.algebra.properties import is_single, keeps_order, streams_in_order
 from rayft.graph.cypher.compiler.base import Columns, Compiler, Methods
 from rayft.graph.cypher.operators import (
     apply,
@@ -11,6 +11,7 @@ from rayft.graph.cypher.operators import (
     stages,
 )
 from rayft.graph.cypher.operators.base import Operator
+from rayft.graph.cypher.operators.memoize import MemoizeOperator, MemoShape
 from rayft.graph.values.vector import Kind
 
 __all__ = ["METHODS"]
@@ -42,6 +43,17 @@ def _roll_up(compiler: Compiler, plan: p.RollUp, outer: Columns) -> tuple[Operat
     )
     kind = {"exists": Kind.BOOL, "count": Kind.INT}.get(plan.mode, Kind.OBJECT)
     return operator, {**columns, plan.name: kind}
+
+
+def _memoize(compiler: Compiler, plan: p.Memoize, outer: Columns) -> tuple[Operator, Columns]:
+    source, columns = compiler.compile(plan.input, outer)
+    inner, found = compiler.inner(plan.inner, {key: columns[key] for key in plan.keys}, plan.row)
+    added = {name: found[name] for name in plan.names}
+    equal = None if plan.equal is None else compiler.equated(*plan.equal, columns, added)
+    shape = MemoShape(
+        plan.row, plan.keys, plan.names, equal, is_single(plan.inner), keeps_order(plan)
+    )
+    return MemoizeOperator(source, inner, shape), {**columns, **added}
 
 
 def _cartesian(compiler: Compiler, plan: p.Cartesian, outer: Columns) -> tuple[Operator, Columns]:
@@ -83,6 +95,7 @@ METHODS: Methods = {
     p.Optional: _optional_match,
     p.SemiApply: _semi_apply,
     p.RollUp: _roll_up,
+    p.Memoize: _memoize,
     p.Cartesian: _cartesian,
     p.HashJoin: _hash_join,
     p.Union: _union,

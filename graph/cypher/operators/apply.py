@@ -7,7 +7,7 @@ to, so that existence, counts and lists are scatter operations.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import numpy as np
 
@@ -27,7 +27,7 @@ from rayft.graph.values.vector import BoolArray, Chunk, IntArray, Kind, Vector
 
 __all__ = ["KeepOrderOperator", "OptionalOperator", "RollUpOperator", "SemiApplyOperator"]
 
-# Rows that are held to be put in order. If a chunk gives more, its halves are run on their own.
+# Rows that are held to be put in order. If a chunk gives more, fewer of its rows run at a time.
 _ORDERED_ROWS_MAX = 65_536
 # Fewer rows are sooner passed over than an inner plan is begun anew.
 _RESTART_ROWS = 128
@@ -96,15 +96,24 @@ class KeepOrderOperator(Operator):
         self.row = row
 
     def run(self, execution: Execution) -> Iterator[Chunk]:
+        size = execution.chunk_rows
         for chunk in growing(self.input.stream(execution), execution):
-            for found in self._ordered(execution, chunk):
-                columns = {name: v for name, v in found.columns.items() if name != self.row}
-                yield Chunk(columns, found.length)
+            while chunk.length:
+                some = chunk.slice(0, min(size, chunk.length))
+                if (ordered := self._ordered(execution, some)) is None:
+                    size = max(some.length // 4, 1)
+                    continue
+                chunk, rows = chunk.slice(some.length, chunk.length), 0
+                for found in ordered:
+                    rows += found.length
+                    columns = {name: v for name, v in found.columns.items() if name != self.row}
+                    yield Chunk(columns, found.length)
+                size = max(size, 2 * some.length) if 4 * rows < _ORDERED_ROWS_MAX else size
 
-    def _ordered(self, execution: Execution, chunk: Chunk) -> Iterator[Chunk]:
+    def _ordered(self, execution: Execution, chunk: Chunk) -> Iterable[Chunk] | None:
+        """The rows for a chunk; None if they are too many to be held."""
         if chunk.length == 1:
-            yield from _inner(execution, self.inner, self.row, chunk)
-            return
+            return _inner(execution, self.inner, self.row, chunk)
         budget, held = execution.budget, []
         used, rows = budget.used_bytes, 0
         for found in _inner(execution.limited(0), self.inner, self.row, chunk):
@@ -116,13 +125,12 @@ class KeepOrderOperator(Operator):
                 break
         budget.release(budget.used_bytes - used)
         if rows > _ORDERED_ROWS_MAX:
-            held.clear()
-            for half in slices(chunk, (chunk.length + 1) // 2):
-                yield from self._ordered(execution, half)
-        elif held:
-            whole = concat_chunks(held)
-            order = np.argsort(whole.columns[self.row].data, kind="stable")
-            yield from slices(whole.take(order, rows), execution.chunk_rows)
+            return None
+        if not held:
+            return ()
+        whole = concat_chunks(held)
+        order = np.argsort(whole.columns[self.row].data, kind="stable")
+        return slices(whole.take(order, rows), execution.chunk_rows)
 
 
 class SemiApplyOperator(Operator):

@@ -23,6 +23,7 @@ from rayft.graph.cypher.operators.apply import SemiApplyOperator
 from rayft.graph.cypher.operators.base import ArgumentOperator, Execution, Operator
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.expand import DegreeOperator, ExpandOperator
+from rayft.graph.cypher.operators.memoize import MemoizeOperator
 from rayft.graph.cypher.operators.rows import ExtendOperator, FilterOperator, PruneOperator
 from rayft.graph.cypher.operators.scans import NodeScanOperator
 from rayft.graph.cypher.runtime.evaluation import Compiled
@@ -32,7 +33,7 @@ from rayft.graph.values.vector import Chunk, Kind, Vector
 __all__ = ["NodeOrder", "node_order"]
 
 _FILTERING = (ExtendOperator, FilterOperator, PruneOperator)
-_ORDER_KEEPING = (*_FILTERING, DegreeOperator, ExpandOperator, SemiApplyOperator)
+_ORDER_KEEPING = (*_FILTERING, DegreeOperator, ExpandOperator, MemoizeOperator, SemiApplyOperator)
 
 
 class _Identity(NamedTuple):
@@ -93,6 +94,8 @@ def node_order(input: Operator, keys: tuple[tuple[str, Compiled], ...]) -> NodeO
     replaced: set[str] = set()
     only_filters = True
     while isinstance(input, _ORDER_KEEPING):
+        if isinstance(input, MemoizeOperator) and not input.shape.keeps_order:
+            return None
         if isinstance(input, ExtendOperator):
             replaced.update(name for name, _ in input.items)
         only_filters, input = only_filters and isinstance(input, _FILTERING), input.input

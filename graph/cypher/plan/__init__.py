@@ -31,6 +31,7 @@ from rayft.graph.cypher.plan.counting import (
 from rayft.graph.cypher.plan.joins import (
     Cartesian,
     HashJoin,
+    Memoize,
     Optional,
     RollUp,
     SemiApply,
@@ -151,6 +152,7 @@ __all__ = [
     "Limit",
     "Link",
     "Measure",
+    "Memoize",
     "Merge",
     "NodeLabelScan",
     "NodePlan",

@@ -45,6 +45,22 @@ class RollUp(Plan):
 
 
 @dataclass(frozen=True, slots=True)
+class Memoize(Plan):
+    """Each input row with the columns ``names`` of the rows that ``inner`` gives for its ``keys``.
+
+    ``equal``: a value of the input row and one of the inner row, which a filter above wants to be
+    equal. So other pairs may be left out.
+    """
+
+    input: Plan
+    inner: Plan
+    row: str
+    keys: tuple[str, ...]
+    names: tuple[str, ...]
+    equal: tuple[Expression, Expression] | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class Cartesian(Plan):
     """Every row of ``input`` with every row of ``right``, which does not depend on the input."""
 

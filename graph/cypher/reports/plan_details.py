@@ -305,6 +305,7 @@ _DETAILS: dict[type, Callable[[Any], str]] = {
     p.SemiApply: lambda n: "NOT " * n.negated + "EXISTS { ... }",
     p.RollUp: _roll_up,
     p.HashJoin: _join,
+    p.Memoize: lambda n: _names(n.keys) + (f"; by {text(n.equal[1])}" if n.equal else ""),
     p.Apply: _apply,
     p.Create: _created,
     p.Update: lambda n: " ".join(map(_update, n.items)),

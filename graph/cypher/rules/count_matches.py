@@ -38,7 +38,7 @@ from typing import Any, NamedTuple
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random_step, steps
-from rayft.graph.cypher.algebra.properties import streams_in_order
+from rayft.graph.cypher.algebra.properties import streams_in_order, work_of
 from rayft.graph.cypher.plan.terms import terms_of
 from rayft.graph.cypher.plan.walk import with_children
 from rayft.graph.cypher.planner.context import Statistics
@@ -99,7 +99,7 @@ _MATCHING = (p.BuildPath, p.Expand, p.IndexSeek, p.NodeLabelScan, p.Relationship
 
 def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
     """The plan with ``CountMatches`` where it may be, and is expected to pay."""
-    return _Rewriter(statistics).visit(plan, _Place(float(_work(plan) >= _FIXED_ROWS), False))
+    return _Rewriter(statistics).visit(plan, _Place(float(work_of(plan) >= _FIXED_ROWS), False))
 
 
 class _Place(NamedTuple):
@@ -139,18 +139,6 @@ class _Run(NamedTuple):
     steps: Sequence[Any]
     shape: p.CountMatches | p.Degree
     parts: dict[str, tuple[Any, ...]]
-
-
-def _work(plan: p.Plan) -> float:
-    """The rows that all steps of a plan are expected to make, for one row of its argument."""
-    total, stack = 0.0, [(plan, 1.0)]
-    while stack:
-        node, times = stack.pop()
-        total += times * node.rows
-        for place, child in enumerate(p.children(node)):
-            is_inner = place > 0 and hasattr(node, "inner")
-            stack.append((child, times * max(p.children(node)[0].rows, 1.0) if is_inner else times))
-    return total
 
 
 class _Rewriter:
@@ -476,7 +464,7 @@ def _has_cycle(step: p.Plan) -> bool:
 
 
 def _inner_work(step: Any) -> float:
-    return _work(step.inner) if hasattr(step, "inner") else 0.0
+    return work_of(step.inner) if hasattr(step, "inner") else 0.0
 
 
 def _has_few_sources(plan: p.Plan) -> bool:

@@ -77,6 +77,8 @@ def _may_be_stored(below: p.Plan, keys: int) -> bool:
 
 
 def _keeps_order(step: Any) -> bool:
+    if isinstance(step, p.Memoize):
+        return _order(step.inner)[0]
     if isinstance(step, p.Expand):
         return not step.into and step.names is None
     if isinstance(step, p.RelationshipScan):

@@ -15,14 +15,17 @@ from rayft.graph.cypher.rules.count_matches import count_matches
 from rayft.graph.cypher.rules.count_store import count_store
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.index_order import index_order
+from rayft.graph.cypher.rules.kept_order import kept_order
 from rayft.graph.cypher.rules.late_paths import late_paths
 from rayft.graph.cypher.rules.least_lengths import least_lengths
+from rayft.graph.cypher.rules.memoize import memoize
 from rayft.graph.cypher.rules.reach import reach
 from rayft.graph.cypher.rules.row_order import row_order
 from rayft.graph.cypher.rules.semi_apply import semi_apply
 from rayft.graph.cypher.rules.separate_aggregates import separate_aggregates
 from rayft.graph.cypher.rules.stages import in_stages
 from rayft.graph.cypher.rules.top import limit_early, top
+from rayft.graph.cypher.rules.top_below_joins import top_below_joins
 from rayft.graph.cypher.rules.values import by_value
 
 __all__ = ["RULES", "rewrite_plan"]
@@ -66,11 +69,23 @@ RULES: dict[str, _Rule] = {
     ),
     "late_paths": _at_each_node(late_paths, p.BuildPath),
     "limit_early": _at_each_node(limit_early, p.Limit, p.Aggregation),
+    "top_below_joins": _with_any(
+        lambda plan, given: bottom_up(plan, top_below_joins) if given.one_row else plan, p.Limit
+    ),
     "separate_aggregates": _at_each_node(separate_aggregates, p.Aggregation),
     "prune_columns": lambda plan, given: prune_columns(plan, given.names),
     "reach": _with_any(lambda plan, _: reach(plan), p.Optional, p.VariableExpand),
     "count_matches": lambda plan, given: count_matches(plan, given.statistics),
     "ends": _with_any(lambda plan, _: ends(plan), p.Aggregation, p.Distinct),
+    "memoize": _with_any(
+        lambda plan, given: memoize(plan, given.names, given.statistics),
+        p.Apply,
+        p.Expand,
+        p.Optional,
+        p.RollUp,
+        p.VariableExpand,
+    ),
+    "kept_order": _with_any(lambda plan, _: kept_order(plan), p.Sort),
 }
 
 

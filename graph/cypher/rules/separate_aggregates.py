@@ -29,6 +29,7 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import is_random, is_row_wise, steps
+from rayft.graph.cypher.algebra.properties import sorts
 from rayft.graph.cypher.plan.walk import chain_of
 from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
 from rayft.graph.cypher.syntax import Literal, Variable
@@ -71,8 +72,7 @@ def separate_aggregates(plan: p.Plan) -> p.Plan:
 
 
 def _can_run_again(step: p.Plan) -> bool:
-    is_ordered = isinstance(step, p.Sort) or (isinstance(step, p.IndexRange) and step.ordered)
-    return isinstance(step, p.Argument) or (is_row_wise(step) and not is_ordered)
+    return isinstance(step, p.Argument) or (is_row_wise(step) and not sorts(step))
 
 
 def _fan_out(plan: Any, names: frozenset[str]) -> float:

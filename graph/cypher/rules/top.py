@@ -37,10 +37,15 @@ __all__ = ["limit_early", "subject_of", "top", "value_below"]
 
 def top(plan: p.Plan) -> p.Plan:
     """``Limit(Sort(x))`` becomes ``Top(x)``. Sorting consumes its input, so writes run anyway."""
-    if not isinstance(plan, p.Limit) or plan.limit is None or not isinstance(plan.input, p.Sort):
+    if not isinstance(plan, p.Limit) or plan.limit is None:
         return plan
-    sort = plan.input
-    return p.Top(sort.input, sort.items, plan.limit, plan.skip, rows=plan.rows)
+    steps: list[Any] = []
+    sort: Any = plan.input
+    while _adds_columns(sort) and not plan.exhaust:
+        steps, sort = [replace(sort, rows=plan.rows), *steps], sort.input
+    if not isinstance(sort, p.Sort):
+        return plan
+    return stacked(steps, p.Top(sort.input, sort.items, plan.limit, plan.skip, rows=plan.rows))
 
 
 def limit_early(plan: p.Plan) -> p.Plan:

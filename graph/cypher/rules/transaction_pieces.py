@@ -88,7 +88,7 @@ def plan_pieces(
         columns = {name: _kind(before[name]) for name in before if name in asked}
         nulls: tuple[tuple[str, Kind], ...] = ()
         if piece.batches is not None:
-            assert isinstance(plan, p.Apply)
+            assert isinstance(plan, p.Apply), "no rule wraps a plan's first step"
             nulls = tuple((name, Kind(kind)) for name, kind in plan.names)
         found.append(PlannedPiece(plan, columns, fields, nulls))
         fields = tuple(columns)

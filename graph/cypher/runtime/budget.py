@@ -288,6 +288,10 @@ class Budget:
         self.holdings += 1
         self._count(size_bytes)
 
+    def keep(self, size_bytes: int, /) -> None:
+        """Like ``charge``, for memory that refers to nothing which was lent."""
+        self._count(size_bytes)
+
     def lend(self, size_bytes: int, /) -> None:
         """Count a value that an expression makes for the chunk at hand."""
         self.lent_bytes += size_bytes

@@ -51,3 +51,25 @@ def test_groups_of_any_type_keep_the_order(key):
         text = f"UNWIND range(1, 1000) AS j WITH j % 950 AS i ORDER BY -j WITH {key} AS x {end}"
         found, expected = (list(map(repr, _rows(graph, way, text))) for way in (NEVER, ALWAYS))
         assert found == expected, end
+
+
+@pytest.mark.parametrize(
+    "clause",
+    [
+        "OPTIONAL MATCH (n)-->(m)",
+        "MATCH (n)-[*]->(m:End)",
+        "MATCH (n) (()-->()-->())+ (m:End)",
+        "OPTIONAL CALL (n) { MATCH (n)-->(m) RETURN m }",
+        "CALL (n) { OPTIONAL MATCH (n)-->(m) RETURN m }",
+        "MATCH (m:End), p = shortestPath((n)-[*]->(m))",
+    ],
+)
+def test_sorted_rows_keep_their_order_through_later_clauses(clause):
+    graph = Graph(
+        "CREATE (:End)<-[:R]-(:N {i: 1})<-[:R]-(:N {i: 2})<-[:R]-(:N {i: 3})<-[:R]-(:N {i: 4})",
+        "CREATE (:N {i: 5})",
+    )
+    for end in ("n.i, count(*)", "DISTINCT n.i", "n.i, m"):
+        rows = _rows(graph, NEVER, f"MATCH (n:N) WITH n ORDER BY n.i DESC {clause} RETURN {end}")
+        found = [row[0] for row in rows]
+        assert len(found) > 1 and found == sorted(found, reverse=True), end

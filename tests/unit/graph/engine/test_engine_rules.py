@@ -6,7 +6,6 @@ share a call.
 
 from __future__ import annotations
 
-from contextlib import nullcontext
 from dataclasses import replace
 from functools import cache
 from itertools import count
@@ -22,7 +21,7 @@ from rayft.graph.cypher.plan.walk import bottom_up
 from rayft.graph.cypher.rules import ends, rewrite
 from rayft.graph.engine import Engine
 from rayft.graph.library.procedures.user_functions import describe_function, user_function
-from tests.differential.compare import always_counting
+from tests.differential.compare import always_counting, always_memoizing
 
 # Each stands for @ in the statements. The first is stable, and must not keep a rule from applying.
 VALUES = (
@@ -105,6 +104,27 @@ STATEMENTS = {
         "MATCH (:S)-->() RETURN count(*), count(DISTINCT ticket())",
         "MATCH (a)-->() WHERE counter('c', 0) < 3 + 0 * id(a) RETURN count(*)",
     ],
+    "memoize": [
+        "MATCH (:M)-->(t) CALL (t) { MATCH (t)<--(m) RETURN @ AS u } RETURN count(DISTINCT u)",
+        "MATCH (:M)-->(t) WITH [(t)<--() | @] AS u RETURN count(DISTINCT u)",
+        "MATCH (:M)-->(t) CALL (t) { CREATE (t)-[:N]->(n) RETURN n } RETURN count(DISTINCT n)",
+        "MATCH (:M)-->(t) CALL (t) { UNWIND [t, t] AS x WITH x, [(x)-->() | 1] AS l "
+        "CREATE (x)-[:N]->() RETURN l } RETURN l",
+        *(
+            f"UNWIND {values} AS x CALL (x) {{ MATCH (:M) RETURN max(x) AS y }} RETURN [y]"
+            for values in ("[1, 1.0, 1, true, null]", "[0.0, -0.0, 0.0]", "[[1], [1.0], [1], null]")
+        ),
+    ],
+    "kept_order": [
+        "MATCH (m) WITH m ORDER BY m.i OPTIONAL MATCH (m)-->(t:T) RETURN m.i, count(DISTINCT [t])"
+    ],
+    "top_below_joins": [
+        "MATCH (m:M) OPTIONAL MATCH (m)--(t) WITH m, count(t) AS c, @ AS u "
+        "RETURN m.i ORDER BY m DESC SKIP 1 LIMIT 2",
+        "MATCH (m)--() OPTIONAL MATCH (m)--(t) RETURN m, count(t) ORDER BY m LIMIT 2",
+        "MATCH (m) CALL (m) { MATCH (m)-->(t:T) RETURN t } RETURN m ORDER BY m LIMIT 2",
+        "MATCH (m) OPTIONAL MATCH (m)--(t) RETURN m ORDER BY m SKIP 2 LIMIT 9223372036854775807",
+    ],
     "ends": [
         f"{CHAIN} WITH t, @ AS u RETURN count(DISTINCT u)",
         f"{CHAIN} WITH t, @ AS u, max(t.i) AS c RETURN count(*)",
@@ -147,7 +167,8 @@ def test_a_rule_changes_plans_and_no_answers(rule: str, monkeypatch: pytest.Monk
 
     monkeypatch.setattr(ends, "_WALKS_MIN", 0)
     texts = [text.replace("@", value) for text in STATEMENTS[rule] for value in VALUES]
-    with always_counting() if rule in ("count_matches", "separate_aggregates") else nullcontext():
+    is_counted = rule in ("count_matches", "separate_aggregates")
+    with always_counting() if is_counted else always_memoizing():
         applied = {text: _outcome(text) for text in dict.fromkeys(texts)}
         monkeypatch.setitem(rewrite.RULES, rule, left_out)
         assert _outcome(texts[0])[0] != applied[texts[0]][0]

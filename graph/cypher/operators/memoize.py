@@ -1,0 +1,257 @@
+"""Runs an inner plan once for each distinct key of the input rows, and joins its rows with them.
+
+The operator counts how often keys come again. While they seldom do, the inner plan runs for every
+row and nothing is held. So a wrong estimate costs little. The rows of known keys take a small part
+of the statement's memory, and are forgotten when that is full.
+
+Keys are the same only if no expression can tell them apart: 1 is not 1.0, and lists and other
+objects are compared by identity.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+import numpy as np
+
+from rayft.graph.cypher.functions.aggregates_state import grown
+from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
+    Execution,
+    Operator,
+    arange,
+    concat_chunks,
+    growing,
+    page_sizes,
+    pick,
+)
+from rayft.graph.cypher.runtime.budget import chunk_bytes
+from rayft.graph.cypher.runtime.evaluation import Compiled
+from rayft.graph.cypher.runtime.grouping import Grouper
+from rayft.graph.storage.adjacency import spans
+from rayft.graph.storage.overlay import Overlay
+from rayft.graph.values.arrays import distinct_objects
+from rayft.graph.values.nested.list_tables import segments
+from rayft.graph.values.nested.lists import ListVector
+from rayft.graph.values.temporal.vector import TemporalVector
+from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
+
+__all__ = ["MemoShape", "MemoizeOperator"]
+
+# The keys of a small statement are not looked at.
+_ROWS_MIN = 16
+# Rows are held once there have been so many for each distinct key.
+_REPEATS_MIN = 1.25
+# A memo takes at most this part of the memory that is left, and so many bytes.
+_MEMORY_SHARE, _BYTES_MAX = 8, 64 << 20
+_KEY_BYTES = 80
+
+
+@dataclass(frozen=True, slots=True)
+class MemoShape:
+    """The compiled settings of ``plan.Memoize``. ``is_single``: a key has at most one row."""
+
+    row: str
+    keys: tuple[str, ...]
+    names: tuple[str, ...]
+    equal: tuple[Compiled, Compiled] | None
+    is_single: bool
+    keeps_order: bool
+
+
+class _Memo:
+    """The rows of the keys so far.
+
+    Each key has a code. The rows of a *bucket* lie together: those of a code, or with an equality,
+    those of a code and a value. The memo holds as long as its ``basis`` consists of the same
+    objects.
+    """
+
+    def __init__(self, key_count: int, basis: Sequence[Any], writes: int) -> None:
+        self.basis, self.writes = basis, writes
+        self.keys = Grouper(key_count, keeps_keys=False)
+        self.pairs = Grouper(2, keeps_keys=False)
+        self.asked_rows = self.rows_bytes = 0
+        self.is_given_up = False
+        # By code: 0 if its rows are not known, and else one more than their number.
+        self.known: IntArray = np.zeros(0, np.int64)
+        self._starts: IntArray = np.zeros(0, np.int64)
+        self._counts: IntArray = np.zeros(0, np.int64)
+        self._pieces: list[Chunk] = []  # each at least twice as long as the next
+
+    @property
+    def size_bytes(self) -> int:
+        return self.rows_bytes + _KEY_BYTES * (self.keys.group_count + self.pairs.group_count)
+
+    def holds_for(self, basis: Sequence[Any], writes: int) -> bool:
+        return writes == self.writes and [*map(id, basis)] == [*map(id, self.basis)]
+
+    def buckets(self, codes: IntArray, values: Vector | None) -> IntArray:
+        count = self.keys.group_count
+        if values is not None:
+            codes, count = self.pairs.assign([Vector(Kind.INT, codes), values], len(codes))
+        self._starts, self._counts = grown(self._starts, count), grown(self._counts, count)
+        return codes
+
+    def add(self, buckets: IntArray, rows: Chunk) -> None:
+        """Hold all rows of some buckets that had none."""
+        order, pieces = np.argsort(buckets, kind="stable"), self._pieces
+        buckets = buckets.take(order)
+        heads = np.flatnonzero(np.diff(buckets, prepend=-1))
+        self._starts[buckets[heads]] = heads + sum(piece.length for piece in pieces)
+        self._counts[buckets[heads]] = np.diff(heads, append=len(buckets))
+        pieces.append(rows.take(order, rows.length))
+        while len(pieces) > 1 and pieces[-2].length < 2 * pieces[-1].length:
+            pieces[-2:] = [concat_chunks(pieces[-2:])]
+
+    def rows(self, buckets: IntArray, sizes: Iterator[int]) -> Iterator[tuple[IntArray, Chunk]]:
+        """The rows of some buckets in their order, each with the place of its bucket."""
+        starts = self._starts.take(buckets)
+        for some, offsets, counts in segments(self._counts.take(buckets), sizes):
+            owners = np.arange(some.start, some.stop).repeat(counts)
+            yield owners, self._taken(spans(starts[some] + offsets, counts))
+
+    def _taken(self, places: IntArray) -> Chunk:
+        if len(self._pieces) > 1 and self._pieces[0].length <= 16 * len(places):
+            self._pieces = [concat_chunks(self._pieces)]
+        if len(self._pieces) == 1:
+            return self._pieces[0].take(places, len(places))
+        parts, order, start, done = [], np.empty_like(places), 0, 0
+        for piece in self._pieces:
+            own = np.flatnonzero((start <= places) & (places < start + piece.length))
+            parts += [piece.take(places.take(own) - start, len(own))] if len(own) else []
+            order[own] = np.arange(done, done + len(own))
+            start, done = start + piece.length, done + len(own)
+        return concat_chunks(parts).take(order, len(places))
+
+
+class MemoizeOperator(Operator):
+    """Each input row with the rows that the inner plan gives for its keys."""
+
+    __slots__ = ("inner", "input", "shape")
+
+    def __init__(self, input: Operator, inner: Operator, shape: MemoShape) -> None:
+        self.input = input
+        self.inner = inner
+        self.shape = shape
+
+    def run(self, execution: Execution) -> Iterator[Chunk]:
+        budget, context = execution.budget, execution.context
+        # An inner plan runs again for each chunk. Writes to an overlay are not counted.
+        is_kept = execution.partition is not None and not isinstance(context.root, Overlay)
+        memos = context.cache if is_kept else {}
+        may_stop = execution.soon and not self.shape.is_single
+        rows = kept_bytes = 0
+        try:
+            for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
+                budget.check()
+                rows += chunk.length
+                found = None
+                if rows >= _ROWS_MIN and not may_stop:
+                    found = self._looked_up(execution, chunk, memos)
+                    more_bytes = memos[self].size_bytes - kept_bytes
+                    kept_bytes += more_bytes
+                    budget.keep(more_bytes)
+                for owners, added in found or self._computed(execution, chunk):
+                    budget.check()
+                    yield pick(chunk, owners, dict(added.columns))
+        finally:
+            budget.release(kept_bytes)
+
+    def _computed(self, execution: Execution, chunk: Chunk) -> Iterator[tuple[IntArray, Chunk]]:
+        """The rows of the inner plan for a chunk, each with the row that it belongs to."""
+        row = self.shape.row
+        columns = {name: chunk.columns[name] for name in self.shape.keys}
+        argument = Chunk({**columns, row: Vector(Kind.INT, arange(chunk.length))}, chunk.length)
+        inside = replace(execution, argument=argument, partition=row, carried=(row,))
+        for found in self.inner.stream(inside):
+            added = {name: found.columns[name] for name in self.shape.names}
+            yield found.columns[row].data, Chunk(added, found.length)
+
+    def _looked_up(
+        self, execution: Execution, chunk: Chunk, memos: dict[Any, _Memo]
+    ) -> Iterator[tuple[IntArray, Chunk]] | None:
+        """The same rows from the memo; None if it does not pay or has no room."""
+        memo = memos.get(self)
+        if memo is not None and memo.is_given_up:
+            return None
+        basis: list[Any] = []
+        keys = [_identities(chunk.columns[name], basis) for name in self.shape.keys]
+        writes = 0 if execution.writer is None else execution.writer.applied
+        room_bytes = min(execution.budget.left_bytes // _MEMORY_SHARE, _BYTES_MAX)
+        if memo is None or memo.size_bytes > room_bytes or not memo.holds_for(basis, writes):
+            memo = memos[self] = _Memo(len(keys), basis, writes)
+        codes, count = memo.keys.assign(keys, chunk.length)
+        memo.asked_rows += chunk.length
+        if memo.asked_rows >= _REPEATS_MIN * count:
+            if self._fill(execution, chunk, codes, memo, room_bytes):
+                return self._joined(execution, chunk, codes, memo)
+        elif memo.size_bytes <= room_bytes // 2:
+            return None
+        memos[self] = _Memo(len(keys), (), writes)
+        memos[self].is_given_up = True
+        return None
+
+    def _fill(
+        self, execution: Execution, chunk: Chunk, codes: IntArray, memo: _Memo, room_bytes: int
+    ) -> bool:
+        """Enter the rows of a chunk's unknown keys. False if they do not fit."""
+        budget, equal = execution.budget, self.shape.equal
+        memo.known = grown(memo.known, memo.keys.group_count)
+        missing = np.flatnonzero(memo.known.take(codes) == 0)
+        if not len(missing):
+            return True
+        new, first = np.unique(codes.take(missing), return_index=True)
+        used_bytes, lent_bytes, held = budget.used_bytes, budget.lent_bytes, []
+        size_bytes = _KEY_BYTES * len(new)
+        asked = chunk.take(missing.take(first), len(new))
+        for owners, found in self._computed(execution.limited(0), asked):
+            budget.check()
+            held.append((owners, found))
+            size_bytes += chunk_bytes(found) + found.length * (16 if equal is None else _KEY_BYTES)
+            if size_bytes + budget.lent_bytes - lent_bytes > room_bytes:
+                break
+        size_bytes += budget.lent_bytes - lent_bytes
+        budget.lent_bytes = lent_bytes
+        budget.release(budget.used_bytes - used_bytes)
+        if size_bytes > room_bytes:
+            return False
+        memo.rows_bytes += size_bytes
+        memo.known[new] = 1
+        if held:
+            owners = np.concatenate([owners for owners, _ in held])
+            rows = concat_chunks([found for _, found in held])
+            memo.known[new] += np.bincount(owners, minlength=len(new))
+            values = None if equal is None else equal[1].evaluate(rows, execution.context)
+            memo.add(memo.buckets(new.take(owners), values), rows)
+        return True
+
+    def _joined(
+        self, execution: Execution, chunk: Chunk, codes: IntArray, memo: _Memo
+    ) -> Iterator[tuple[IntArray, Chunk]]:
+        some, values = np.flatnonzero(memo.known.take(codes) > 1), None
+        if not len(some):
+            return
+        if self.shape.equal is not None:
+            values = self.shape.equal[0].evaluate(chunk.take(some, len(some)), execution.context)
+        buckets = memo.buckets(codes.take(some), values)
+        for owners, rows in memo.rows(buckets, page_sizes(execution, FEW_ROWS)):
+            yield some.take(owners), rows
+
+
+def _identities(vector: Vector, basis: list[Any]) -> Vector:
+    """Values that are equal where a key is the same. ``basis`` gets what they refer to."""
+    if vector.kind is Kind.FLOAT:
+        basis.append(Kind.FLOAT)
+        return Vector(Kind.INT, vector.data.view(np.int64), vector.valid)
+    if vector.kind is not Kind.OBJECT or isinstance(vector, TemporalVector):
+        basis.append(None)
+        return vector
+    if isinstance(vector, ListVector):
+        basis.append(vector.table)
+        return Vector(Kind.INT, vector.numbers, vector.present)
+    values, numbers = distinct_objects(vector.data)
+    basis += (Kind.OBJECT, *values.tolist(), Kind.OBJECT)
+    return Vector(Kind.INT, numbers)

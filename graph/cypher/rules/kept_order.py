@@ -1,0 +1,76 @@
+"""Rows that ORDER BY has sorted keep their order through later clauses, wherever that shows.
+
+``MATCH (u:User) WITH u ORDER BY u OPTIONAL MATCH (u)-->(p) RETURN p``::
+
+    Projection p                  Projection p
+    Optional p                    KeepOrder
+      Expand(All) (u)-[]->(p)       Optional p
+    Projection u                      Expand(All) (u)-[]->(p)
+    Sort u ASC                    Projection u
+    Projection u                  Sort u ASC
+    NodeByLabelScan u:User        Projection u
+                                  NodeByLabelScan u:User
+
+Generated code takes one row after another. Some operators do not: OPTIONAL MATCH, for one, gives a
+chunk's rows without a match last. The order shows in the result, in a LIMIT, in a write, and in an
+aggregate such as ``collect``. It does not show below another sort.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+from itertools import count
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.effects import NODES, is_write
+from rayft.graph.cypher.algebra.properties import is_single, keeps_order, sorts
+from rayft.graph.cypher.plan.walk import chain_of, stacked, walk, with_inner_plans
+
+__all__ = ["kept_order"]
+
+
+def kept_order(plan: p.Plan) -> p.Plan:
+    """The plan with a ``KeepOrder`` around each step that would lose an order which shows."""
+    return _visit(plan, True, count(1))
+
+
+def _visit(plan: p.Plan, shows: bool, numbers: Iterator[int]) -> p.Plan:
+    chain, shown = chain_of(plan), [shows]
+    for step in chain[:0:-1]:
+        shown.append(_shows_below(step, shown[-1]))
+    is_sorted = False
+    for step, shows in zip(chain, reversed(shown), strict=True):
+        if isinstance(step, (p.Apply, p.Memoize, p.RollUp, p.SemiApply, p.Union)):
+            inside = shows or isinstance(step, p.RollUp)
+            step = with_inner_plans(step, partial(_visit, shows=inside, numbers=numbers))
+        if is_sorted and shows and _loses_order(step) and not is_single(plan):
+            inner = replace(step, input=p.Argument(rows=plan.rows))
+            plan = p.KeepOrder(plan, inner, f"{p.HIDDEN}row kept {next(numbers)}", rows=step.rows)
+        else:
+            plan = stacked([step], plan) if hasattr(step, "input") else step
+        is_sorted |= any(
+            map(sorts, walk(step.inner) if isinstance(step, (p.Apply, p.Memoize)) else [step])
+        )
+    return plan
+
+
+def _shows_below(step: p.Plan, shows: bool) -> bool:
+    """Whether the order of a step's input shows, given whether that of its own rows does."""
+    if isinstance(step, p.Aggregation):
+        gathers = any(item.function.startswith(("collect", "apoc.")) for item in step.aggregates)
+        return gathers or (shows and bool(step.keys))
+    if isinstance(step, (p.Sort, p.Top)):
+        return False
+    return shows or isinstance(step, p.Limit) or is_write(step)
+
+
+def _loses_order(step: Any) -> bool:
+    """Whether a step mixes its input rows, and gives the same rows if it must keep them apart."""
+    if getattr(step, "pooled", False) or (isinstance(step, p.Apply) and not step.imports):
+        return False
+    if isinstance(step, p.Sort) or not getattr(step, "apart", True):
+        return False
+    return NODES[type(step)].row_wise and not keeps_order(step)

@@ -1,0 +1,255 @@
+"""Steps that depend on a few columns run once for each distinct value of those.
+
+``MATCH (u:User {id: $id})-[:KNOWS]->(f) OPTIONAL MATCH (f)-[:WROTE]->(p) WHERE p.at > 3 RETURN
+p``::
+
+    Projection p                        Projection p
+    Optional p                          Memoize f
+      Filter p.at > 3                     Optional p
+      Expand(All) (f)-[:WROTE]->(p)         Filter p.at > 3
+    Expand(All) (u)-[:KNOWS]->(f)           Expand(All) (f)-[:WROTE]->(p)
+    Filter u.id = $id                   Expand(All) (u)-[:KNOWS]->(f)
+    NodeByLabelScan u:User {id: $id}    Filter u.id = $id
+                                        NodeByLabelScan u:User {id: $id}
+
+That is a dependent join with the duplicate-free domain of its arguments (Neumann, Kemper 2015). A
+*branch* is a subquery, an OPTIONAL MATCH, a pattern in an expression or an expansion, with the steps
+after it that need nothing else of the row. It must not write or be random, must take far more work
+than it gives rows, and its arguments must not be a key of the input.
+
+A test that compares the branch with the rest of the row stays outside. If it is an equality, the
+branch's rows are hashed by their side of it, so that each input row meets only its matches.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from itertools import count
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import PROJECTIONS, bound_by, read_for, wanted_inside
+from rayft.graph.cypher.algebra.effects import is_random_step, is_write
+from rayft.graph.cypher.algebra.properties import Key, key_behind, work_of
+from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
+from rayft.graph.cypher.planner.context import Statistics
+from rayft.graph.cypher.planner.matching.estimates import SIDES
+from rayft.graph.cypher.planner.matching.pattern_graph import flipped
+from rayft.graph.cypher.syntax import Binary, Expression, Variable
+from rayft.graph.cypher.syntax.variables import Names, free_variables
+
+__all__ = ["memoize"]
+
+# In a smaller graph no branch takes long.
+_ENTITIES_MIN = 2_000
+# The rows that a branch must handle for an input row, and for each row that it gives.
+_WORK_MIN, _GAIN_MIN = 8.0, 3.0
+# A first step with less work leads to the node at which the work begins, which repeats more often.
+_FIRST_WORK_MIN = 2.0
+# A row of a search takes as long as so many of an expansion.
+_SEARCH_WORK = 4.0
+# Where the first row is enough, a branch with more is sooner left than finished.
+_FEW_ROWS = 16.0
+# Nodes with no more relationships in the mean count as having one.
+_ONE_DEGREE_MAX = 1.5
+_STEPS_MAX = 16
+_JOINS = (p.Apply, p.Optional, p.RollUp, p.SemiApply)
+_SEARCHES = (p.ExpandEnds, p.Repeat, p.VariableExpand)
+_FIRST = (*_JOINS, *_SEARCHES, p.Expand, p.IndexRange, p.IndexSeek)
+
+
+def memoize(plan: p.Plan, names: Sequence[str], statistics: Statistics) -> p.Plan:
+    """The plan with a ``Memoize`` around each branch; ``names``: what the result needs."""
+    if statistics.nodes + statistics.relationships < _ENTITIES_MIN:
+        return plan
+    return _Rule(statistics, count(1)).visit(plan, frozenset(names), frozenset())
+
+
+@dataclass(frozen=True)
+class _Branch:
+    """The first ``length`` steps of a chain: those ``inside`` a memo, and the tests ``outside``.
+
+    ``work`` and ``rows`` are expected for one input row.
+    """
+
+    keys: Names
+    length: int = 0
+    inside: tuple[Any, ...] = ()
+    outside: tuple[Expression, ...] = ()
+    bound: Names = frozenset()
+    equal: tuple[Expression, Expression] | None = None
+    work: float = 0.0
+    rows: float = 1.0
+    is_guarded: bool = False  # a test outside may keep rows from a step that would fail for them
+
+    def with_step(self, step: Any, share: float) -> _Branch:
+        """With one more step inside, which gives ``share`` rows for each of its input."""
+        return replace(
+            self,
+            inside=(*self.inside, step),
+            bound=self.bound | bound_by(step),
+            work=self.work + self.rows * _work(step),
+            rows=self.rows * share,
+        )
+
+    def with_test(self, test: Expression, share: float) -> _Branch:
+        """With one more test outside."""
+        branch = replace(self, outside=(*self.outside, test), is_guarded=True)
+        if isinstance(test, Binary) and test.operator == "=" and cannot_fail(test):
+            for left, right in ((test.left, test.right), (test.right, test.left)):
+                is_apart = not free_variables(left) & self.bound
+                if is_apart and set() < free_variables(right) <= self.bound and not self.equal:
+                    work, rows = self.work + self.rows, self.rows * share
+                    return replace(branch, equal=(left, right), work=work, rows=rows)
+        return branch
+
+
+def _share(step: Any) -> float:
+    return float(step.rows / step.input.rows) if step.input.rows else 1.0
+
+
+def _work(step: Any) -> float:
+    """The rows that a step is expected to handle for one input row."""
+    if isinstance(step, _JOINS):
+        tested = sum(each.input.rows for each in chain_of(step.inner) if type(each) is p.Filter)
+        return float(work_of(step.inner) + tested)
+    if isinstance(step, _SEARCHES):
+        return max(_SEARCH_WORK * _share(step), _WORK_MIN)
+    return 0.0 if isinstance(step, p.Prune) else max(_share(step), 1.0)
+
+
+@dataclass(frozen=True)
+class _Rule:
+    statistics: Statistics
+    numbers: Iterator[int]
+    stops_early: bool = False
+
+    def visit(self, plan: p.Plan, needed: Names, key: Key) -> p.Plan:
+        """The plan with memos. ``key`` is that of all rows of its argument together."""
+        first, *chain = chain_of(plan)
+        if isinstance(first, p.Union):
+            parts = (self.visit(part, bound_by(first), key) for part in first.parts)
+            first = replace(first, parts=tuple(parts))
+        is_inner, key = key != frozenset(), key if isinstance(first, p.Argument) else None
+        # The columns that have one value in all rows, and those that hold one relationship.
+        constants, singles, at = frozenset[str](), frozenset[str](), 0
+        while at < len(chain):
+            branch = self._branch(chain[at : at + _STEPS_MAX], key, constants, singles)
+            taken = chain[at : at + (branch.length if branch else 1)]
+            at += len(taken)
+            if branch is None:
+                first = stacked([self._visit_inside(taken[0], key)], first)
+            else:
+                first = self._memoized(first, branch, _needed_below(chain[at:], needed), taken[-1])
+            for step in taken:
+                key = None if is_inner and isinstance(step, PROJECTIONS) else key_behind(key, step)
+                new = _changed_by(step)
+                constants = constants | new if key == frozenset() else constants - new
+                is_link = isinstance(step, (p.Expand, p.RelationshipScan))
+                singles = singles | new if is_link else singles - new
+        found: p.Plan = first
+        return found
+
+    def _visit_inside(self, step: Any, key: Key) -> Any:
+        if not isinstance(step, _JOINS):
+            return step
+        is_test = isinstance(step, p.SemiApply) or getattr(step, "mode", "") == "exists"
+        rule = replace(self, stops_early=is_test or p.Limit in map(type, chain_of(step.inner)))
+        inner = rule.visit(step.inner, wanted_inside(step, frozenset()), key)
+        return step if inner is step.inner else replace(step, inner=inner)
+
+    def _branch(
+        self, chain: Sequence[Any], key: Key, constants: Names, singles: Names
+    ) -> _Branch | None:
+        """The branch of the first steps that gains most, if any gains enough."""
+        first = chain[0]
+        if key == frozenset() or not isinstance(first, _FIRST) or _work(first) < _FIRST_WORK_MIN:
+            return None
+        keys = read_for(first, bound_by(first))
+        keys -= singles.intersection(first.distinct_from if isinstance(first, p.Expand) else ())
+        if not keys or (key is not None and key <= keys):
+            return None
+        branch, found = _Branch(keys), []
+        for step in chain:
+            if (longer := self._longer(branch, step, constants, singles)) is None:
+                break
+            branch = replace(longer, length=branch.length + 1)
+            is_left = self.stops_early and branch.rows > _FEW_ROWS
+            if branch.work >= max(_WORK_MIN, _GAIN_MIN * branch.rows) and not is_left:
+                found.append(branch)
+        return min(found, key=lambda each: each.rows / each.work, default=None)
+
+    def _longer(
+        self, branch: _Branch, step: Any, constants: Names, singles: Names
+    ) -> _Branch | None:
+        """The branch with one more step; None if that cannot belong to it."""
+        if not isinstance(step, (*_FIRST, p.Filter, p.Prune)) or getattr(step, "pooled", False):
+            return None
+        if is_write(step) or is_random_step(step) or bound_by(step) & branch.keys:
+            return None
+        is_safe = cannot_fail(step.predicate) if type(step) is p.Filter else type(step) is p.Prune
+        if branch.is_guarded and not is_safe:
+            return None
+        singles -= branch.bound
+        if isinstance(step, p.Expand) and (others := singles.intersection(step.distinct_from)):
+            own = step.relationship or self._fresh("r")
+            tests = [Binary("<>", Variable(own), Variable(other)) for other in sorted(others)]
+            inside = tuple(name for name in step.distinct_from if name not in others)
+            step = replace(step, relationship=own, distinct_from=inside)
+            branch = replace(branch, outside=(*branch.outside, *tests))
+        foreign = read_for(step, bound_by(step)) - branch.bound - branch.keys
+        if foreign <= constants:
+            return replace(branch, keys=branch.keys | foreign).with_step(step, _share(step))
+        if isinstance(step, p.Filter):
+            return branch.with_test(step.predicate, _share(step))
+        return self._closed(branch, step, foreign) if isinstance(step, p.Expand) else None
+
+    def _closed(self, branch: _Branch, step: Any, foreign: Names) -> _Branch | None:
+        """With a relationship back to a node of the row, if the branch's nodes have about one."""
+        near, far, direction = step.source, step.target, step.direction
+        if near in foreign:
+            near, far, direction = far, near, flipped(direction)
+        if not step.into or foreign != {far} or near not in branch.bound:
+            return None
+        if self.statistics.degree(None, step.types, SIDES[direction]) > _ONE_DEGREE_MAX:
+            return None
+        end = self._fresh("n")
+        onward = replace(step, source=near, target=end, direction=direction, into=False)
+        same = Binary("=", Variable(far), Variable(end))
+        return branch.with_step(onward, 1.0).with_test(same, _share(step))
+
+    def _memoized(self, below: p.Plan, branch: _Branch, needed: Names, last: p.Plan) -> p.Plan:
+        tested = free_variables(branch.outside) & branch.bound
+        names = (needed & branch.bound) | tested
+        inside = [
+            replace(step, names=(*step.names, *sorted(tested))) if type(step) is p.Prune else step
+            for step in branch.inside
+        ]
+        # The first step has had its turn, whichever constants the later ones read.
+        own = read_for(inside[0], bound_by(inside[0]))
+        inner = self.visit(stacked(inside, p.Argument(rows=below.rows)), names, own)
+        keys, added = tuple(sorted(branch.keys)), tuple(sorted(names))
+        row, rows = self._fresh("row"), last.rows
+        plan: p.Plan = p.Memoize(below, inner, row, keys, added, branch.equal, rows=rows)
+        for test in branch.outside:
+            plan = p.Filter(plan, test, rows=rows)
+        return plan
+
+    def _fresh(self, word: str) -> str:
+        return f"{p.HIDDEN}{word}_memo{next(self.numbers)}"
+
+
+def _needed_below(chain: Sequence[p.Plan], needed: Names) -> Names:
+    for step in reversed(chain):
+        needed = read_for(step, needed)
+    return needed
+
+
+def _changed_by(step: p.Plan) -> Names:
+    """The columns that a step binds to anything but their own values."""
+    if isinstance(step, (p.Aggregation, p.Project)):
+        items = step.items if isinstance(step, p.Project) else step.keys
+        return bound_by(step) - {name for name, value in items if value == Variable(name)}
+    return frozenset() if isinstance(step, (p.AsEntity, p.Distinct)) else bound_by(step)

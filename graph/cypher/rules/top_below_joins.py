@@ -1,0 +1,91 @@
+"""The first rows of an order are chosen before subqueries and optional matches extend them.
+
+``MATCH (u:User) OPTIONAL MATCH (u)-[r]->(p) RETURN u, count(p) AS n ORDER BY u LIMIT 3``::
+
+    Projection u, n                       Projection u, n
+    Top u ASC LIMIT 3                     Top u ASC LIMIT 3
+    EagerAggregation u, count(p) AS n     EagerAggregation u, count(p) AS n
+    Optional r, p                         Optional r, p
+      Expand(All) (u)-[r]->(p)              Expand(All) (u)-[r]->(p)
+    NodeByLabelScan u:User                Top anon ASC LIMIT 3
+                                          Projection u AS anon
+                                          NodeByLabelScan u:User
+
+Each row down there must have the sort values already, and must lead to at least one row of its own.
+So no step between drops a row, and each aggregation groups by a key of those rows. A LIMIT without
+an order passes such an aggregation, too.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.columns import bound_by
+from rayft.graph.cypher.algebra.effects import has_state, writes
+from rayft.graph.cypher.algebra.properties import drops_no_rows, key_of
+from rayft.graph.cypher.plan.walk import chain_of, stacked
+from rayft.graph.cypher.rules.top import subject_of, value_below
+from rayft.graph.cypher.syntax import Binary, Case, Expression, Literal, Parameter, Variable
+
+__all__ = ["top_below_joins"]
+
+# Fewer rows are sooner extended than sorted twice.
+_ROWS_MIN = 32
+
+
+def top_below_joins(plan: p.Plan) -> p.Plan:
+    """A ``Top`` or ``Limit`` with a second one below the lowest join that it may pass."""
+    if not isinstance(plan, (p.Limit, p.Top)) or (count := _count(plan)) is None:
+        return plan
+    items, chain = plan.items if isinstance(plan, p.Top) else (), chain_of(plan.input)
+    values: list[Any] = [Variable(name) for name, _ in items]
+    groupings: list[list[Any]] = []  # the keys of each aggregation that was passed
+    found = None
+    for at, step in reversed([*enumerate(chain)]):
+        if not drops_no_rows(step) and not (isinstance(step, p.Aggregation) and step.keys):
+            break
+        groupings += (
+            [[Variable(name) for name, _ in step.keys]] if type(step) is p.Aggregation else []
+        )
+        values, *groupings = [[_below(step, v) for v in each] for each in (values, *groupings)]
+        if not all(isinstance(value, Variable) or subject_of(value) for value in values):
+            break
+        if isinstance(step, (p.Apply, p.Optional)) and step.input.rows >= _ROWS_MIN:
+            key = key_of(step.input)
+            is_apart = all(key and {*map(Variable, key)} <= {*each} for each in groupings)
+            found = (at, values) if is_apart and (items or groupings) else found
+    if found is None or getattr(plan, "presorted", 0) or writes(plan) or has_state(plan):
+        return plan
+    at, values = found
+    source = chain[at].input
+    first: p.Plan = p.Limit(source, count, None, rows=plan.rows)
+    if items:
+        names = [f"{p.HIDDEN}first{place}" for place in range(len(items))]
+        keyed = p.Extend(source, tuple(zip(names, values, strict=True)), rows=source.rows)
+        order = tuple((name, down) for name, (_, down) in zip(names, items, strict=True))
+        first = p.Top(keyed, order, count, None, rows=plan.rows)
+    fewer = [replace(step, rows=step.rows * plan.rows / source.rows) for step in chain[at:]]
+    return replace(plan, input=stacked(fewer, first))
+
+
+def _below(step: p.Plan, value: Expression | None) -> Expression | None:
+    if isinstance(step, (p.Aggregation, p.Extend, p.Project)):
+        return value_below(step, value)
+    name = value.name if isinstance(value, Variable) else subject_of(value)
+    return None if name is None or name in bound_by(step) else value
+
+
+def _count(plan: p.Limit | p.Top) -> Expression | None:
+    """The number of rows up to the last one that is wanted, if that is a constant."""
+    limit, skip = plan.limit, plan.skip
+    if not isinstance(limit, Literal | Parameter) or not isinstance(
+        skip, Literal | Parameter | None
+    ):
+        return None
+    if skip is None:
+        return limit
+    most = Literal(2**63 - 1)
+    fits = Binary("<", skip, Binary("-", most, limit))
+    return Case(None, ((fits, Binary("+", skip, limit)),), most)
