@@ -8,7 +8,7 @@ from __future__ import annotations
 import argparse
 import sys
 
-from tests.differential.compare import Difference, check_seed
+from tests.differential.compare import Difference, check_pipelines, check_seed
 
 
 def main() -> int:
@@ -20,6 +20,7 @@ def main() -> int:
     for seed in range(given.first, given.first + given.seeds):
         try:
             check_seed(seed)
+            check_pipelines(seed)
         except Difference as difference:
             failed += 1
             print(difference, flush=True)

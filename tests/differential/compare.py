@@ -47,10 +47,18 @@ from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values import Node, Path, Relationship
 from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.differential.ordered import SORTED, ordered_read
+from tests.differential.pipelines import pipeline
 from tests.differential.queries import Maker
 from tests.differential.shapes import shaped
 
-__all__ = ["Difference", "always_counting", "always_memoizing", "check_seed", "random_graph"]
+__all__ = [
+    "Difference",
+    "always_counting",
+    "always_memoizing",
+    "check_pipelines",
+    "check_seed",
+    "random_graph",
+]
 
 _NOW = DateTime(2024, 5, 17, 12, 30, 0, 0)
 _INDEXES = (
@@ -107,7 +115,7 @@ _WAYS = (
 
 # The planner's own rewrites, each with what stands in for it in a literal way.
 _LITERAL: tuple[tuple[object, str, Callable[..., object]], ...] = (
-    (planner, "filtered_early", lambda clauses: clauses),
+    (planner, "normal_form", lambda clauses, *_: clauses),
     (patterns, "factors", conjuncts),
     (patterns, "move_into_steps", lambda *_: None),
     (patterns, "length_bound", lambda *_: None),
@@ -116,7 +124,7 @@ _LITERAL: tuple[tuple[object, str, Callable[..., object]], ...] = (
     (unions, "with_disjunctions", lambda variable, best, *_: best),
     (patterns.PatternSolver, "_lookup_first", lambda self: None),
     (patterns.PatternSolver, "_apart", lambda self, start: set()),
-    (context, "_counted", lambda node: node),
+    (patterns, "prune_while_growing", lambda *_: None),
     (context.PlannerContext, "_computed", context.PlannerContext._roll_up),
     (writes, "_fast_way", lambda *_: ""),
 )
@@ -179,6 +187,7 @@ def always_memoizing() -> Iterator[None]:
             _ONE_DEGREE_MAX=inf,
         ),
         patch.multiple(memo_operator, _ROWS_MIN=0, _REPEATS_MIN=1),
+        patch.object(context, "_MANY_ROWS", 0),
         patch.object(top_below_joins, "_ROWS_MIN", 0),
     ):
         yield
@@ -224,7 +233,7 @@ def _run(
     return transaction.root, rows, encode(transaction.write_set)
 
 
-def random_graph(random: Random) -> tuple[Root, tuple[int, int]]:
+def random_graph(random: Random, sparse: bool = False) -> tuple[Root, tuple[int, int]]:
     """A small graph with some of everything, and the next ids."""
     engine, allocator = Engine(), IdAllocator(0, 0)
     transaction = Transaction(engine, Root.empty(), allocator, now=_NOW, random=random)
@@ -235,7 +244,7 @@ def random_graph(random: Random) -> tuple[Root, tuple[int, int]]:
         s = random.choice((None, "", "a", "b", "ab", "ba"))
         create = engine.prepare(f"CREATE (n{labels} {{i: $i, k: $k, s: $s}})")
         transaction.run(create, {"i": number, "k": k, "s": s})
-    for _ in range(random.randint(0, 14)):
+    for _ in range(count + 1 if sparse else random.randint(0, 14)):
         ends = {"a": random.randrange(count), "b": random.randrange(count)}
         text = (
             f"MATCH (a {{i: $a}}), (b {{i: $b}}) "
@@ -285,6 +294,22 @@ def check_seed(seed: int) -> int:
                 )
         with_rows += bool(answers[0][0])
     return with_rows
+
+
+def check_pipelines(seed: int) -> None:
+    """Compare some reads of several clauses with and without the rewrites, on one graph."""
+    random = Random(seed)
+    root, ids = random_graph(random, sparse=True)
+    rewritten = Way(
+        "memoized", memoized=True, counted=seed % 2 > 0, chunk_rows=random.choice((16, 2048))
+    )
+    for text in (pipeline(random) for _ in range(_QUERIES_OF_A_GRAPH)):
+        answers = []
+        for way in (_PLAIN, rewritten):
+            with _engine_of(way, seed) as engine:
+                answers.append(_answer(engine, root, ids, text, way, 2, False))
+        if answers[0] != answers[1]:
+            raise Difference(f"seed {seed}:\n  {text}\n  {answers[0]}\n  rewritten: {answers[1]}")
 
 
 def _answer(

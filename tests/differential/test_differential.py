@@ -7,7 +7,7 @@ import pytest
 from rayft.graph.cypher.plan import Filter, Plan
 from rayft.graph.cypher.plan.walk import bottom_up
 from rayft.graph.cypher.statements import prepared
-from tests.differential.compare import Difference, check_seed
+from tests.differential.compare import Difference, check_pipelines, check_seed
 
 
 @pytest.mark.parametrize("first", [0, *(pytest.param(n, marks=pytest.mark.slow) for n in (10, 20))])
@@ -24,3 +24,8 @@ def test_a_wrong_rewrite_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(Difference):
         for seed in range(10):
             check_seed(seed)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_logical_rewrites_change_no_answer(seed: int) -> None:
+    check_pipelines(seed)

@@ -22,6 +22,7 @@ __all__ = ["METHODS", "step_value"]
 
 _STEP_KINDS: Columns = {
     p.EDGE: Kind.RELATIONSHIP,
+    p.PREVIOUS: Kind.RELATIONSHIP,
     p.STEP: Kind.NODE,
     p.WALKED: Kind.OBJECT,
     p.WEIGHT: Kind.FLOAT,
@@ -108,7 +109,8 @@ def _variable_expand(
     compiler: Compiler, plan: p.VariableExpand, outer: Columns
 ) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    steps = _steps(compiler, plan, columns)
+    pair_test = step_value(compiler, plan.pair_test, columns)
+    steps = replace(_steps(compiler, plan, columns), pair_test=pair_test)
     if plan.longest is not None:
         steps = replace(steps, longest=(compiler.expression(plan.longest[0], {}), plan.longest[1]))
     operator: Operator

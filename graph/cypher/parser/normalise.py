@@ -19,6 +19,7 @@ share what analysis finds. What is not lifted, and why:
 * SKIP and LIMIT but for a plain integer, DELETE, REMOVE and CALL: analysis refuses some literals
   there before the query runs;
 * 0 and 1 where ``COUNT { }`` or the size of a list is compared with them: plans differ by them;
+* 0, 1 and 2 soon after ``all(i IN range``, where they may say that steps are consecutive;
 * true, false and null: there are few of them and plans differ by them.
 
 A text with ``s"..."`` in it is left alone. One that would not parse is returned as it is, or in a
@@ -67,6 +68,7 @@ _LIFTS_AFTER: Final = {
 _NAMES: Final = frozenset({"FOREACH", "INSERT"})
 _PARENTHESIS: Final = re.compile(r"\s*\(")
 _COUNT_COMPARED: Final = re.compile(r"(\}|\]\s*\))\s*(>=?|=|<>)\s*$")
+_OVER_PLACES: Final = re.compile(r"\((?i:(?<!each\()(?<!each \()\s*\w++\s+in\s+range)")
 # After one of these in WITH, what is in its WHERE may have to equal an item.
 _NARROWS: Final = frozenset(name.upper() for name in AGGREGATES) | {"DISTINCT"}
 _TYPES: Final[dict[type, str]] = {float: "f", int: "i", str: "s"}
@@ -142,7 +144,7 @@ def normalise(text: str) -> tuple[str, dict[str, Any]]:
             written = match[group]
             if before == "S" and group == "string" and text[match.start(group) - 1] in "sS":
                 return text, {}  # s"...": its braces hold expressions
-            if lifts and not (written in ("0", "1") and _follows_count(text, match.start(group))):
+            if lifts and not _shapes_plan(written, text, match.start(group)):
                 value = _string(written) if group == "string" else _number(written, before)
             else:
                 value = _integer(written) if before in _COUNTS else None
@@ -192,8 +194,12 @@ def _begins_part(before: str, word: str, text: str, end: int) -> bool:
     return word not in _NAMES or _PARENTHESIS.match(text, end) is not None
 
 
-def _follows_count(text: str, start: int) -> bool:
-    return _COUNT_COMPARED.search(text, max(start - 16, 0), start) is not None
+def _shapes_plan(written: str, text: str, start: int) -> bool:
+    if written not in ("0", "1", "2"):
+        return False
+    if written != "2" and _COUNT_COMPARED.search(text, max(start - 16, 0), start):
+        return True
+    return _OVER_PLACES.search(text, max(start - 256, 0), start) is not None
 
 
 def _string(written: str) -> str | None:

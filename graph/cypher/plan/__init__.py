@@ -84,6 +84,7 @@ from rayft.graph.cypher.plan.scans import (
 from rayft.graph.cypher.plan.searches import (
     EDGE,
     FROM,
+    PREVIOUS,
     STEP,
     STEP_COLUMNS,
     WALKED,
@@ -107,6 +108,7 @@ __all__ = [
     "FROM",
     "HIDDEN",
     "OUTPUTS_MAX",
+    "PREVIOUS",
     "STEP",
     "STEP_COLUMNS",
     "WALKED",

@@ -93,7 +93,8 @@ class VariableExpand(Plan):
     nodes reached matters (a DISTINCT above), so one trail to each is enough. ``pooled``: nor does
     it matter from which input row a node is reached. ``length``: a column for the number of
     relationships, of which only the least for a row and a node matters. ``longest``: a value
-    that a filter above wants the length to be less than (if true: or equal to).
+    that a filter above wants the length to be less than (if true: or equal to). ``pair_test``:
+    what a filter above wants of each ``EDGE`` and the ``PREVIOUS`` one.
     """
 
     input: Plan
@@ -113,6 +114,7 @@ class VariableExpand(Plan):
     length: str | None = None
     pooled: bool = False
     longest: tuple[Expression, bool] | None = None
+    pair_test: Expression | None = None
 
     @property
     def ends_like_walks(self) -> bool:

@@ -16,7 +16,8 @@ STEP: Final = "@step"
 WALKED: Final = "@walked"
 WEIGHT: Final = "@weight"
 FROM: Final = "@from"
-STEP_COLUMNS: Final = (EDGE, STEP, WALKED, WEIGHT, FROM)
+PREVIOUS: Final = "@previous"  # the relationship to the left of the step
+STEP_COLUMNS: Final = (EDGE, STEP, WALKED, WEIGHT, FROM, PREVIOUS)
 
 
 @dataclass(frozen=True, slots=True)

@@ -12,7 +12,9 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Any, cast
 
+from rayft.graph.cypher.algebra.types import ANY, NODE, RELATIONSHIP, Types
 from rayft.graph.cypher.plan import HIDDEN, Apply, Argument, Extend, Filter, Plan, RollUp, Unwind
+from rayft.graph.cypher.planner.logical.arguments import by_values
 from rayft.graph.cypher.syntax import (
     Binary,
     Case,
@@ -27,7 +29,6 @@ from rayft.graph.cypher.syntax import (
     ListComprehension,
     ListLiteral,
     Literal,
-    Parameter,
     PathPattern,
     PatternComprehension,
     PatternCount,
@@ -66,6 +67,9 @@ _PLAIN_FUNCTIONS = frozenset(
     ("id", "elementid", "type", "labels", "keys", "size", "length", "count")
 )
 
+# Among fewer rows, values do not repeat enough to be worth a column.
+_MANY_ROWS = 100
+_TYPES: dict[Kind | None, str] = {Kind.NODE: NODE, Kind.RELATIONSHIP: RELATIONSHIP}
 _MODES: dict[type, str] = {
     ExistsSubquery: "exists",
     CountSubquery: "count",
@@ -110,6 +114,8 @@ class Statistics:
     share: Callable[[str | None, tuple[str, ...], str, str], float]
     # (``node`` or ``relationship``, label or type) -> indexes.
     indexes: Callable[[str, str], tuple[IndexUse, ...]]
+    # (entity, label or type, key) -> the share that has the property, and its distinct values.
+    values: Callable[[str, str | None, str], tuple[float, float]]
     # (entity, label or type, key) -> whether each value of the property is likely to be common.
     few_values: Callable[[str, str | None, str], bool]
     # Some relationships have deleted ends, so a scan of nodes does not lead to them.
@@ -140,11 +146,24 @@ class PlannerContext:
     labels: dict[str, set[str]] = field(default_factory=dict)
     # Whether a pattern is being planned as a way to one of its nodes (``matching/semi_joins.py``).
     in_semi_join: bool = False
+    # The way by which clauses before have found each node, for estimates.
+    reached: dict[str, Way] = field(default_factory=dict)
+    # Whether a clause that is planned already may delete what a variable holds.
+    has_deleted: bool = False
     _counter: int = field(default=0)
 
     def fresh(self, prefix: str) -> str:
         self._counter += 1
         return f"{HIDDEN}{prefix}{self._counter}"
+
+    def fresh_variable(self, name: str) -> Variable:
+        """A variable in place of ``name``. Unlike a hidden column, it is a part of ``WITH *``."""
+        self._counter += 1
+        return Variable(f" {name}{HIDDEN}{self._counter}")
+
+    def types_of(self, scope: Scope) -> Types:
+        known = {} if self.has_deleted else _TYPES
+        return {name: known.get(kind, ANY) for name, kind in scope.items()}
 
     # ----------------------------------------------------------------- lifting of patterns
 
@@ -162,7 +181,7 @@ class PlannerContext:
         state = [plan]
 
         def visit(node: Any) -> Any:
-            node = as_existence(_counted(node))
+            node = as_existence(node)
             if isinstance(node, Unary):
                 return replace(node, operand=rewrite(node.operand, visit))
             if isinstance(node, PATTERNS):
@@ -204,11 +223,20 @@ class PlannerContext:
     def _computed(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
         """The plan with a column for a pattern; one that needs no variable is computed once."""
         if not scope or not scope.keys().isdisjoint(free_variables(node)) or takes_all(node):
-            return self._roll_up(plan, node, scope)
+            plan, node, values = self.with_values(plan, node, scope)
+            return self._roll_up(plan, node, scope | values)
         inner, column = self._roll_up(Argument(), node, {})
         assert isinstance(column, Variable)
         names = ((column.name, int(Kind.OBJECT)),)
         return Apply(plan, inner, self.fresh("row"), (), names, rows=plan.rows), column
+
+    def with_values(self, plan: Plan, tree: Any, seen: Scope) -> tuple[Plan, Any, Scope]:
+        """The plan with columns for ``logical/arguments.py``, the subquery, and those columns."""
+        if plan.rows < _MANY_ROWS:
+            return plan, tree, {}
+        tree, items = by_values(tree, self.types_of(seen), lambda _: Variable(self.fresh("v")))
+        extended = Extend(plan, tuple(items.items()), rows=plan.rows) if items else plan
+        return extended, tree, dict.fromkeys(items, PLAIN)
 
     def _roll_up(self, plan: Plan, node: Any, scope: Scope) -> tuple[Plan, Expression]:
         row, name = self.fresh("row"), self.fresh("v")
@@ -255,21 +283,11 @@ class PlannerContext:
         return Case(None, ((missing, Literal(None)),), Variable(name))
 
 
-def _counted(node: Any) -> Any:
-    """``size([pattern | x])`` as ``COUNT { pattern }``, which needs no list; others as they are."""
-    if isinstance(node, FunctionCall) and node.name == "size" and len(node.arguments) == 1:
-        listed = node.arguments[0]
-        plain = (Variable, Literal, Parameter)
-        if isinstance(listed, PatternComprehension) and isinstance(listed.projection, plain):
-            return PatternCount((listed.pattern,), listed.predicate)
-    return node
-
-
 def as_existence(node: Any) -> Any:
     """``COUNT { pattern } > 0`` and its like as EXISTS, which ends at the first match."""
     if not isinstance(node, Binary) or not isinstance(node.right, Literal):
         return node
-    count, bound = _counted(node.left), node.right.value
+    count, bound = node.left, node.right.value
     if not isinstance(count, PatternCount) or type(bound) is not int:
         return node
     exists = PatternPredicate(count.patterns, count.where, "subquery")

@@ -14,11 +14,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.relations import Relation
 from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, Statistics, is_plain
+from rayft.graph.cypher.planner.logical.normal_form import normal_form
 from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
 from rayft.graph.cypher.planner.matching.patterns import plan_matches, plan_pattern
 from rayft.graph.cypher.planner.projection import plan_projection
-from rayft.graph.cypher.planner.pushdown import filtered_early
 from rayft.graph.cypher.planner.subqueries import plan_call, plan_foreach, plan_once
 from rayft.graph.cypher.planner.writes import (
     plan_create,
@@ -77,6 +78,7 @@ def plan_clauses(
 ) -> tuple[PlannedQuery, Scope]:
     """The plan of clauses that go on from rows with the variables ``scope``; and those after it."""
     context = _context(statistics, procedures)
+    context.has_deleted = bool(scope)
     planner = _SinglePlanner(context, SingleQuery(clauses), procedures, {}, None, scope)
     return planner.plan(), planner.scope
 
@@ -143,7 +145,9 @@ class _SinglePlanner:
             Foreach: self._foreach,  # type: ignore[dict-item]
             Finish: lambda clause: None,
         }
-        for group in together(filtered_early(self.query.clauses)):
+        context = self.context
+        given = Relation(context.types_of(self.scope), context.types_of(self.imported), {})
+        for group in together(normal_form(self.query.clauses, given, context.fresh_variable)):
             if len(group) > 1:
                 matches = [(match.patterns, match.where) for match in group]
                 self.tree, self.scope = plan_matches(self.context, self.tree, matches, self.scope)
@@ -236,6 +240,7 @@ class _SinglePlanner:
         rows = self.tree.rows * _UNWIND_ROWS
         call = p.WritingCall if procedure.writes else p.ProcedureCall
         self.writes = self.writes or procedure.writes
+        self.context.has_deleted |= procedure.writes
         self.tree = call(self.tree, clause.name, tuple(lifted), yields, rows=rows)
         self.scope.update({variable: None for _, variable in yields})
         for predicate in conjuncts(clause.where):
@@ -286,4 +291,5 @@ class _SinglePlanner:
         self.tree = plan_remove(self.context, self.tree, clause, self.scope)
 
     def _delete(self, clause: Delete) -> None:
+        self.context.has_deleted = True
         self.tree = plan_delete(self.context, self.tree, clause, self.scope)

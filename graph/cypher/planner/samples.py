@@ -10,8 +10,8 @@ from __future__ import annotations
 import numpy as np
 
 from rayft.graph.cypher.planner.context import Way
+from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.restricted.estimates import counts_of
-from rayft.graph.storage.base.keys import key_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.values.vector import IntArray
 
@@ -22,6 +22,11 @@ _RELATIONSHIPS_MAX = 16_384
 # Fewer ends of relationships say little about their labels and degrees.
 _ENDS_MIN = 64
 _ARRIVALS_MAX = 256
+# The values of a property that are read, and of one that may have large ones.
+_VALUES_MAX, _LARGE_MAX = 255, 16
+# A property that a sample lacks is taken to have so many values.
+_UNSEEN_VALUES = 10.0
+_SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 # A value is common if so many of a sample have it.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
@@ -31,10 +36,11 @@ _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 class Sample:
     """Averages of one root, each computed when it is first asked for. None is ever 0."""
 
-    __slots__ = ("_behind", "_degrees", "_nodes", "_reached", "_root", "_shares")
+    __slots__ = ("_behind", "_degrees", "_nodes", "_reached", "_root", "_shares", "_values")
 
     def __init__(self, root: GraphReads) -> None:
         self._root = root
+        self._values: dict[tuple[str, str | None, str], tuple[float, float]] = {}
         self._nodes: dict[str | None, IntArray] = {}
         self._degrees: dict[Way, float] = {}
         self._behind: dict[tuple[Way, Way], float] = {}
@@ -129,15 +135,50 @@ class Sample:
 
     def few_values(self, entity: str, label: str | None, key: str) -> bool:
         """Whether the nodes of a label, or relationships of a type, share few values of a key."""
-        root = self._root
-        if entity == "node":
-            values = root.node_property(self._of(label), key)
-        else:
-            values = root.relationship_property(
-                root.scan_relationships(label, 0, _NODES_MAX)[0], key
+        counts = self._value_counts(entity, label, key, _NODES_MAX)[0]
+        return len(counts) * _COMMON_ROWS <= sum(counts)
+
+    def values(self, entity: str, label: str | None, key: str) -> tuple[float, float]:
+        """The share of these that have the key, and how many distinct values they have in all.
+
+        The values that the sample has once tell how many it lacks (Haas and Stokes 1998, Duj1).
+        """
+        if (entity, label, key) not in self._values:
+            root, is_node = counts_of(self._root), entity == "node"
+            total = (
+                root.node_count
+                if label is None
+                else (root.label_count if is_node else root.type_count)(label)
             )
-        present = [key_of(value) for value in values.to_list() if value is not None]
-        return len(set(present)) * _COMMON_ROWS <= len(present)
+            is_large = self._root.may_be_large(key, of_nodes=is_node)
+            counts, size = self._value_counts(
+                entity, label, key, _LARGE_MAX if is_large else _VALUES_MAX
+            )
+            held, once = sum(counts), counts.count(1)
+            distinct = (
+                held * len(counts) / (held - once + once * size / max(total, size))
+                if held
+                else _UNSEEN_VALUES
+            )
+            self._values[entity, label, key] = _average(held, size), distinct
+        return self._values[entity, label, key]
+
+    def _value_counts(
+        self, entity: str, label: str | None, key: str, size: int
+    ) -> tuple[list[int], int]:
+        """How often each value comes in a sample of at most ``size``, and the sample's size."""
+        root = self._root
+        ids = (
+            self._of(label)
+            if entity == "node"
+            else root.scan_relationships(label, 0, _NODES_MAX)[0]
+        )
+        if len(ids) > size:  # not at even steps, since values often repeat with a period
+            ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
+        values = (root.node_property if entity == "node" else root.relationship_property)(ids, key)
+        groups = Grouper(1, keeps_keys=False).assign([values], len(ids))[0]
+        counts = np.bincount(groups[~values.null_mask()])
+        return counts[counts > 0].tolist(), len(ids)
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
         if not len(nodes):

@@ -43,6 +43,7 @@ def statistics_of(root: GraphReads) -> Statistics:
         degree_behind=sample.degree_behind,
         share=sample.share,
         indexes=indexes,
+        values=sample.values,
         few_values=sample.few_values,
         dangling=bool(root.dangling),
     )

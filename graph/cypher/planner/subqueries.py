@@ -46,6 +46,8 @@ def plan_call(
         imported: Scope = {name: scope[name] for name in _visible(scope)}
     else:
         imported = {variable.name: scope[variable.name] for variable in clause.imports or ()}
+    plan, query, values = context.with_values(plan, clause.query, imported)
+    clause, imported = replace(clause, query=query), imported | values
     inner, results, writes, imports = _plan_parts(clause, imported, scope, planner)
     unit = not returns_rows(clause.query)
     names = () if unit else tuple((name, _kind(kind)) for name, kind in results.items())

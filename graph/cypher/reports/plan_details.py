@@ -15,6 +15,7 @@ from rayft.graph.cypher.reports.expression_text import expression_text as text
 from rayft.graph.cypher.reports.expression_text import label_term_text, labels_text, listed
 from rayft.graph.cypher.syntax.clauses import LOAD_CSV
 from rayft.graph.cypher.syntax.literals import cypher_name
+from rayft.graph.cypher.syntax.variables import all_of
 from rayft.graph.storage.base.nested_values import dotted
 
 __all__ = ["INDEXED", "arrow", "details"]
@@ -132,7 +133,8 @@ def _hops(node: Any) -> str:
 
 
 def _search(node: p.VariableExpand | p.ShortestPath) -> str:
-    return _words(_step(node, node.relationship, _hops(node)), _clause("WHERE", node.test))
+    test = all_of(filter(None, (node.test, getattr(node, "pair_test", None))))
+    return _words(_step(node, node.relationship, _hops(node)), _clause("WHERE", test))
 
 
 def _counted(node: p.CountMatches) -> str:

@@ -167,7 +167,7 @@ class _Rewriter:
     def _aggregated(self, plan: p.Aggregation | p.Distinct, place: _Place) -> p.Plan:
         new: p.Plan
         if isinstance(plan, p.Aggregation):
-            plan = self._without_optional(plan)
+            plan = self._without_optional(_fused(plan))
         items = plan.aggregates if isinstance(plan, p.Aggregation) else ()
         counts = any(map(heeds_duplicates, items))
         may_count = not is_random_step(plan) and all(map(takes_weights, items))
@@ -322,6 +322,21 @@ class _Rewriter:
             weighted=rows.weight is not None,
         )
         return _Rows(counted, weight)
+
+
+def _fused(plan: p.Aggregation) -> p.Aggregation:
+    """An aggregation that computes the items of the projection below, if it reads each once."""
+    below = plan.input
+    if not isinstance(below, p.Project) or only_narrows(below) or is_random_step(below):
+        return plan
+    values: dict[Expression, Expression] = {Variable(name): value for name, value in below.items}
+    read = [*dict(plan.keys).values(), *(a for item in plan.aggregates for a in item.arguments)]
+    computed = [name for name, value in values.items() if not isinstance(value, Variable)]
+    if not values.keys() >= {*read} or any(read.count(name) != 1 for name in computed):
+        return plan
+    keys = tuple((name, values[key]) for name, key in plan.keys)
+    items = [replace(i, arguments=tuple(values[a] for a in i.arguments)) for i in plan.aggregates]
+    return replace(plan, input=below.input, keys=keys, aggregates=tuple(items))
 
 
 def _longest_run(chain: Sequence[Any], asked: _Asked, place: _Place) -> _Run | None:

@@ -13,9 +13,9 @@ p``::
                                         NodeByLabelScan u:User {id: $id}
 
 That is a dependent join with the duplicate-free domain of its arguments (Neumann, Kemper 2015). A
-*branch* is a subquery, an OPTIONAL MATCH, a pattern in an expression or an expansion, with the steps
-after it that need nothing else of the row. It must not write or be random, must take far more work
-than it gives rows, and its arguments must not be a key of the input.
+*branch* is a subquery, an OPTIONAL MATCH, a pattern in an expression or an expansion, with the
+next steps that need nothing else of the row. It must not write or be random, must take far more
+work than it gives rows, and its arguments must not be a key of the input.
 
 A test that compares the branch with the rest of the row stays outside. If it is an equality, the
 branch's rows are hashed by their side of it, so that each input row meets only its matches.

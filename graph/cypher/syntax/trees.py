@@ -20,6 +20,7 @@ __all__ = [
     "GQL_NAMES",
     "MEMGRAPH_NAMES",
     "PATTERNS",
+    "REDUCED_PAIR",
     "UPDATING",
     "aggregates",
     "all_nodes",
@@ -92,6 +93,9 @@ _AGGREGATES = frozenset(
     }
 )
 AGGREGATES = _AGGREGATES | {name for name, older in GQL_NAMES.items() if older in _AGGREGATES}
+
+# The accumulator of the ``reduce`` that stands for an ``allReduce``.
+REDUCED_PAIR = " pair"
 
 UPDATING = (Create, Merge, syntax.Set, syntax.Remove, syntax.Delete, syntax.Foreach)
 

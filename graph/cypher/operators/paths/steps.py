@@ -59,6 +59,7 @@ class Steps:
     distinct_from: tuple[str, ...] = ()
     weight: StepValue | None = None
     longest: tuple[Compiled, bool] | None = None  # see ``plan.VariableExpand``
+    pair_test: StepValue | None = None  # likewise
 
     def bounded(self, execution: Execution) -> Steps:
         """The steps with ``longest`` as their maximum, if its value in this run is lower."""

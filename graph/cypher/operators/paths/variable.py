@@ -10,12 +10,19 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from rayft.graph.cypher.operators.base import FEW_ROWS, Execution, Operator, entity_ids, page_sizes
+from rayft.graph.cypher.operators.base import (
+    FEW_ROWS,
+    Execution,
+    Operator,
+    entity_ids,
+    page_sizes,
+    true_rows,
+)
 from rayft.graph.cypher.operators.expand import DIRECTIONS, Found, expand_pieces
 from rayft.graph.cypher.operators.paths.blocks import Block, TrailsOperator
 from rayft.graph.cypher.operators.paths.steps import Steps
 from rayft.graph.cypher.operators.paths.walks import path_vector
-from rayft.graph.cypher.plan import WALKED
+from rayft.graph.cypher.plan import EDGE, PREVIOUS, WALKED
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.values.vector import Chunk, IntArray, Kind, Vector
 
@@ -65,6 +72,13 @@ class VariableExpandOperator(TrailsOperator):
             if allowed is not None:
                 fresh &= allowed
             kept = fresh.nonzero()[0]
+            if steps.pair_test is not None and block.trail.length and len(kept):
+                pair = block.trail.recent[-1].take(positions[kept]), relationships[kept]
+                names = (EDGE, PREVIOUS) if self.reverse else (PREVIOUS, EDGE)
+                both = {
+                    n: Vector(Kind.RELATIONSHIP, ids) for n, ids in zip(names, pair, strict=True)
+                }
+                kept = kept[true_rows(steps.pair_test.vector(execution, chunk, rows[kept], both))]
             for start in range(0, len(kept), size):
                 some = kept[start : start + size]
                 trail = block.trail.longer(positions[some], relationships[some][None])

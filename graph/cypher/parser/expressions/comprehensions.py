@@ -28,15 +28,12 @@ from rayft.graph.cypher.syntax import (
     Literal,
     Variable,
 )
-from rayft.graph.cypher.syntax.trees import substitute
+from rayft.graph.cypher.syntax.trees import REDUCED_PAIR, substitute
 
 if TYPE_CHECKING:
     from rayft.graph.cypher.parser.expressions.operands import ExpressionParser
 
 __all__ = ["all_reduce", "gathered", "makes_map", "map_comprehension"]
-
-# No client can write such a name.
-_PAIR = " pair"
 
 
 def makes_map(parser: ExpressionParser, opens: int) -> bool:
@@ -70,14 +67,17 @@ def map_comprehension(parser: ExpressionParser) -> Expression:
     parser.depth -= 3
     item: Expression = ListLiteral((key, value))
     if key_name is not None:
-        pair = Variable(_PAIR)
+        pair = Variable(REDUCED_PAIR)
         parts: dict[Expression, Expression] = {
             Variable(key_name): Index(pair, Literal(0)),
             Variable(variable): Index(pair, Literal(1)),
         }
         item = substitute(item, parts)
         predicate = None if predicate is None else substitute(predicate, parts)
-        variable, source = _PAIR, FunctionCall("@entries", (source,), position=source.position)
+        variable, source = (
+            REDUCED_PAIR,
+            FunctionCall("@entries", (source,), position=source.position),
+        )
     pairs = ListComprehension(variable, source, predicate, item, position=position)
     return FunctionCall("@map", (pairs,), position=position)
 
@@ -105,7 +105,7 @@ def all_reduce(parser: ExpressionParser, position: int) -> Expression:
     predicate = parser.climb(1)
     parser.expect(")")
     parser.depth -= 4
-    pair, first, second = Variable(_PAIR), Literal(0), Literal(1)
+    pair, first, second = Variable(REDUCED_PAIR), Literal(0), Literal(1)
     accumulator = read.accumulator
     step = substitute(read.body, {Variable(accumulator): Index(pair, first)})
     held = Binary("AND", Index(pair, second), predicate, position=position)
@@ -113,7 +113,7 @@ def all_reduce(parser: ExpressionParser, position: int) -> Expression:
         accumulator, ListLiteral((step,)), None, ListLiteral((Variable(accumulator), held))
     )
     start = ListLiteral((read.initial, Literal(True)))
-    reduced = replace(read, accumulator=_PAIR, initial=start, body=Index(pairs, first))
+    reduced = replace(read, accumulator=REDUCED_PAIR, initial=start, body=Index(pairs, first))
     return Index(reduced, second, position=position)
 
 

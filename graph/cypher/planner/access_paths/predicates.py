@@ -14,6 +14,7 @@ from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.context import as_existence
 from rayft.graph.cypher.syntax import (
     Binary,
+    Comparison,
     Expression,
     FunctionCall,
     HasLabels,
@@ -83,6 +84,9 @@ def _factored(predicate: Expression) -> list[Expression]:
     """Conjuncts that together say what one predicate says: common factors, then what is left."""
     if isinstance(predicate, Quantifier) and predicate.quantifier == "any":
         return [_membership(predicate)]
+    if isinstance(predicate, Comparison) and len(free_variables(predicate)) > 1:
+        links = [*map(Binary, predicate.operators, predicate.operands, predicate.operands[1:])]
+        return [*links] if all(map(cannot_fail, links)) else [predicate]
     if not isinstance(predicate, Binary):
         return [predicate]
     if predicate.operator == "IN":

@@ -5,10 +5,20 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 
 from rayft.graph.cypher.planner.access_paths.access import selectivity
-from rayft.graph.cypher.planner.access_paths.indexes import property_of
+from rayft.graph.cypher.planner.access_paths.indexes import IN_ROWS, property_of
 from rayft.graph.cypher.planner.context import Statistics, Way
 from rayft.graph.cypher.planner.matching.pattern_graph import Edge, flipped
-from rayft.graph.cypher.syntax import Binary, Direction, Expression, HasLabels, Variable
+from rayft.graph.cypher.syntax import (
+    Binary,
+    Direction,
+    Expression,
+    HasLabels,
+    IsNull,
+    ListLiteral,
+    Parameter,
+    Property,
+    Variable,
+)
 
 __all__ = ["SIDES", "Estimates", "Reached"]
 
@@ -19,6 +29,7 @@ Reached = Mapping[str, Way]
 _HOPS_MAX = 8
 _SEARCH_HOPS_MAX = 16
 _ROWS_MAX = 1e12
+_SHARE_MIN = 0.001
 # Fewer relationships than this say nothing about those that a statement may add.
 _SAMPLED_MIN = 100
 
@@ -26,11 +37,12 @@ _SAMPLED_MIN = 100
 class Estimates:
     """Estimates for the variables of one pattern. ``labels``: what each node must have."""
 
-    __slots__ = ("labels", "statistics")
+    __slots__ = ("labels", "statistics", "types")
 
     def __init__(self, statistics: Statistics, labels: Mapping[str, Collection[str]]) -> None:
         self.statistics = statistics
         self.labels = labels
+        self.types: dict[str, tuple[str, ...]] = {}  # of the relationships
 
     def label(self, name: str) -> str | None:
         """The label that says most about a node."""
@@ -102,7 +114,37 @@ class Estimates:
             distinct = max(self._distinct(predicate.left), self._distinct(predicate.right))
             if distinct:
                 return 1.0 / distinct
-        return selectivity(predicate, self.statistics)
+        return self._sampled_share(predicate, reached) or selectivity(predicate, self.statistics)
+
+    def _sampled_share(self, predicate: Expression, reached: Reached) -> float | None:
+        """The share that passes a test of a property, by a sample of its values."""
+        match predicate if self.types else None:  # without relationships there is little to choose
+            case Binary("=", left, right):
+                known = [found for side in (left, right) if (found := self._values(side, reached))]
+                return min((present / distinct for present, distinct in known), default=None)
+            case Binary("IN", left, ListLiteral() | Parameter() as listed):
+                count = len(listed.items) if isinstance(listed, ListLiteral) else IN_ROWS
+                found = self._values(left, reached)
+                return found and found[0] * min(count / found[1], 1.0)
+            case IsNull(value, negated) if found := self._values(value, reached):
+                return found[0] if negated else max(1 - found[0], _SHARE_MIN)
+        return None
+
+    def _values(self, value: Expression, reached: Reached) -> tuple[float, float] | None:
+        """See ``Statistics.values``; None unless this is a property of which there is a sample."""
+        if not isinstance(value, Property) or not isinstance(value.subject, Variable):
+            return None
+        name, statistics = value.subject.name, self.statistics
+        if (
+            len(types := self.types.get(name, ())) == 1
+            and statistics.type_count(types[0]) >= _SAMPLED_MIN
+        ):
+            return statistics.values("relationship", types[0], value.key)
+        if name not in self.labels or statistics.nodes < _SAMPLED_MIN:
+            return None
+        present, distinct = statistics.values("node", label := self.label(name), value.key)
+        # A node that a relationship has led to is probably of the kind that has the property.
+        return 1.0 if label is None and name in reached else present, distinct
 
     def join_share(self, keys: Iterable[Expression], rows: float) -> float:
         """The share of pairs that pass equalities between two sides, one of ``rows`` rows."""

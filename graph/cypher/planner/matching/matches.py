@@ -24,7 +24,7 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
-__all__ = ["apart_from_rows", "together"]
+__all__ = ["apart_from_rows", "joins", "together"]
 
 # For so many rows, one search for all paths costs less than one for a part of them for each row.
 _MANY_ROWS = 10
@@ -34,7 +34,7 @@ def together(clauses: Iterable[Clause]) -> list[Sequence[Any]]:
     """The clauses in groups; a group of more than one is to be planned as one pattern."""
     groups: list[list[Clause]] = []
     for clause in clauses:
-        if groups and _joins(groups[-1], clause):
+        if groups and joins(groups[-1], clause):
             groups[-1].append(clause)
         else:
             groups.append([clause])
@@ -83,7 +83,7 @@ def _searches(path: PathPattern) -> bool:
     return repeats or path.selector is not None or path.shortest is not None
 
 
-def _joins(group: list[Clause], clause: Clause) -> bool:
+def joins(group: list[Clause], clause: Clause) -> bool:
     """Whether a MATCH goes on from what the group has found, and can be planned with it."""
     before = [match for match in group if isinstance(match, Match)]
     if not isinstance(clause, Match) or not all(map(_is_plain, (*before, clause))):

@@ -81,6 +81,7 @@ class Edge:
     group: QuantifiedPath | None = None
     selector: PathSelector | None = None
     mode: PathMode | None = None
+    pair_test: Expression | None = None  # see ``plan.VariableExpand``
     clause: int = 0  # only relationships of one MATCH must differ
 
     @property

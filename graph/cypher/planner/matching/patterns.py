@@ -16,6 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import replace
+from math import prod
 
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.plan import (
@@ -50,9 +51,10 @@ from rayft.graph.cypher.planner.access_paths.unions import (
     best_start,
     either_end,
 )
-from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, Way
+from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope
 from rayft.graph.cypher.planner.labels import label_conjuncts
 from rayft.graph.cypher.planner.matching.estimates import SIDES, Estimates
+from rayft.graph.cypher.planner.matching.growing_paths import prune_while_growing
 from rayft.graph.cypher.planner.matching.order import best_order
 from rayft.graph.cypher.planner.matching.paths import (
     finds_ends_first,
@@ -114,6 +116,8 @@ _SCANNED_NODES = 50
 # Starts whose whole cost is compared: the best few, if they give rows of like numbers.
 _STARTS_MAX = 4
 _ALIKE = 10.0
+# A pattern that makes fewer rows is not worth a look at further starts.
+_COSTLY_ROWS = 10_000
 
 # A lookup that is expected to find at most so many is like one by a unique key.
 _SINGLE_ROWS = 1.5
@@ -150,7 +154,7 @@ class PatternSolver:
         self.inside: list[Expression] = []  # predicates of single nodes and relationships
         self.names: frozenset[str] = frozenset()  # all but what subqueries bind for themselves
         self.estimates = Estimates(context.statistics, self.graph.labels)
-        self.reached: dict[str, Way] = {}
+        self.reached = {name: way for name, way in context.reached.items() if name in scope}
         self.order: list[Edge] = []  # to follow next
         self.clauses = 0
         # The best ways to unbound variables, until something is bound that may give better ones.
@@ -207,6 +211,7 @@ class PatternSolver:
             edge.mode = pattern.mode
             edge.clause = self.clauses
             self.graph.edges.append(edge)
+            self.estimates.types[edge.variable] = edge.types
             edges.append(edge.variable)
         variable = pattern.variable
         if pattern.mode is PathMode.ACYCLIC:
@@ -321,6 +326,9 @@ class PatternSolver:
             )
         assert not self.graph.predicates, "unsolved pattern"
         self.context.labels.update(self.graph.labels)
+        for name in self.graph.nodes:
+            self.context.reached.pop(name, None)
+        self.context.reached.update(self.reached)
         return self.plan, self.scope
 
     def _coerce_bound(self) -> None:
@@ -541,6 +549,7 @@ class PatternSolver:
         reverse = edge.left not in self.bound
         if edge.many:
             move_into_steps(self.graph, edge, (*self.graph.edges, *self.solved), self.bound)
+            prune_while_growing(self.graph, edge, self.bound)
             self._filter_bound()
             reverse = reverse or (edge.right in self.bound and self.estimates.narrows_back(edge))
         source, target = (edge.right, edge.left) if reverse else (edge.left, edge.right)
@@ -566,6 +575,7 @@ class PatternSolver:
                 edge.test,
                 distinct,
                 mode=edge.mode,
+                pair_test=edge.pair_test,
                 longest=length_bound(self.graph, edge),
                 rows=rows,
             )
@@ -611,6 +621,10 @@ class PatternSolver:
             starts = [path for path in starts if path.seek or path.rows >= 1]
         best = sorted(starts, key=self._rows_of)[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
+        if len(few) < len(starts) and self.graph.edges and self._cost_from(best[0]) > _COSTLY_ROWS:
+            # A long scan pays if its predicates leave few rows to go on from.
+            narrowest = min(starts, key=self._kept)
+            few += [narrowest] if self._kept(narrowest) < _ALIKE * best[0].rows else []
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
 
     def _rows_of(self, start: AccessPath) -> float:
@@ -725,6 +739,14 @@ class PatternSolver:
             count, nodes = statistics.relationships_of(edge.types), start.rows
             if start.variable in (edge.left, edge.right):
                 nodes += kept * self.estimates.fan_out(edge, start.variable) / _SCANNED
+            left = count * prod(
+                self.estimates.share(t, {}) for t in self.graph.about(edge.variable)
+            )
+            if (
+                left * _ALIKE < count and left < kept
+            ):  # its predicates leave fewer rows to go on from
+                onward = left * self._cost_of({*edge.parts})
+                nodes = max(nodes, self._cost_from(start) / _CLEARLY - onward)
             if count < min(nodes, fewest):
                 best, fewest = edge, count
         return best

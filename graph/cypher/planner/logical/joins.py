@@ -1,0 +1,151 @@
+"""Patterns that a query spreads over several clauses come together, so that they are planned whole.
+
+Each function gets the last operations so far, and gives the clauses that replace them, or None.
+Whatever then runs for other rows than before must be total.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from typing import Any
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.relations import (
+    Items,
+    Operation,
+    Relation,
+    imports_of,
+    is_map,
+    items_of,
+    projecting,
+    relation_behind,
+)
+from rayft.graph.cypher.algebra.types import (
+    NODE,
+    is_constant,
+    is_total_match,
+    pattern_types,
+    type_of,
+)
+from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, substituted
+from rayft.graph.cypher.planner.matching.matches import joins
+from rayft.graph.cypher.syntax.trees import conjuncts
+from rayft.graph.cypher.syntax.variables import all_of
+
+__all__ = ["across_projection", "same_nodes", "unnested", "with_constants"]
+
+
+def with_constants(fresh: Fresh, last: Operation) -> list[Any] | None:
+    """A pattern does not depend on a column that is constant.
+
+    ``WITH $a AS x MATCH (n) WHERE n.k > x`` is ``WITH $a AS x MATCH (n) WHERE n.k > $a``.
+    """
+    if not last.before.constants:
+        return None
+    found = substituted(last.clause, last.before.constants)
+    return None if found is None or found is last.clause else [found]
+
+
+def same_nodes(fresh: Fresh, last: Operation) -> list[Any] | None:
+    """Two nodes that must be equal are one.
+
+    ``MATCH (a)-->(b), (c)-->(d) WHERE b = c`` is ``MATCH (a)-->(b), (b)-->(d) WITH *, b AS c``.
+    """
+    match, before, after = last
+    tests = [] if match.optional else conjuncts(match.where)
+    for test in tests:
+        ends = _equated(test)
+        if len(ends) != 2 or any(after.columns.get(name) != NODE for name in ends):
+            continue
+        kept, new = sorted(ends, key=lambda name: (name not in before.columns, name))
+        if new not in before.columns and is_total_match(match.patterns, None, before.columns):
+            same = {new: s.Variable(kept)}
+            rest = replace(match, where=all_of(each for each in tests if each is not test))
+            if (found := substituted(rest, same)) is not None:
+                return [found, projecting(after.identity | same)]
+    return None
+
+
+def _equated(test: s.Expression) -> set[str]:
+    """The variables of ``a = b``, or of the same test of their ids."""
+    match test:
+        case s.Binary("=", s.Variable(one), s.Variable(other)):
+            return {one, other}
+        case s.Binary("=", s.FunctionCall(name, (left,)), s.FunctionCall(same, (right,))):
+            if name == same and name in ("id", "elementid"):
+                return _equated(s.Binary("=", left, right)) if type(left) is s.Variable else set()
+    return set()
+
+
+def across_projection(
+    fresh: Fresh, first: Operation, between: Operation, last: Operation
+) -> list[Any] | None:
+    """A projection between two parts of a pattern comes after both.
+
+    ``MATCH (a)-->(b) WITH b AS c MATCH (c)-->(d)`` is ``MATCH (a)-->(b) MATCH (b)-->(d) WITH b AS
+    c, d``.
+    """
+    clause, match, before = between.clause, last.clause, between.before
+    if match.optional or first.clause.optional or clause.where or not is_map(clause.projection):
+        return None
+    items = items_of(clause.projection, before)
+    for value in items.values():
+        is_plain = isinstance(value, (s.Property, s.Variable)) and type_of(value, before.columns)
+        if not is_plain and not is_constant(value):
+            return None
+    if not is_total_match(match.patterns, match.where, last.before.columns):
+        return None
+    own = _renamed(match, last.before.columns, before, fresh)
+    moved = substituted(match, items | own)
+    if moved is None or not joins([first.clause], moved):
+        return None
+    found = {name: own[name] for name in pattern_types(match.patterns) if name in own}
+    return [first.clause, moved, projecting(items | found)]
+
+
+def unnested(fresh: Fresh, last: Operation) -> list[Any] | None:
+    """A dependent join with nothing but patterns is a join with these.
+
+    ``CALL (a) { MATCH (a)-->(b) RETURN b.k AS k }`` and ``UNWIND [(a)-->(b) | b.k] AS k`` are
+    ``MATCH (a)-->(b) WITH a, b.k AS k``.
+    """
+    clause, before, _ = last
+    body: list[Any]
+    match clause:
+        case s.Unwind(s.PatternComprehension(pattern, where, value), name):
+            seen, body, items = (
+                tuple(before.columns),
+                [s.Match((pattern,), where, False)],
+                {name: value},
+            )
+        case s.CallSubquery(s.Query(parts=(part,)), optional=False, transactions=None):
+            seen = imports_of(clause, part, before)
+            *body, end = part.clauses
+            body = body[clause.imports is None and not clause.everything :]
+            if not isinstance(end, s.Return) or end.projection.star or not is_map(end.projection):
+                return None
+            items = items_of(end.projection, before)
+        case _:
+            return None
+    inside = Relation({name: before.columns[name] for name in seen}, {}, {})
+    for each in body:
+        if type(each) is not s.Match or not is_total_match(
+            each.patterns, each.where, inside.columns
+        ):
+            return None
+        inside = relation_behind(inside, each)
+    if not body or mentioned(body[0].patterns).isdisjoint(seen):
+        return None
+    whole = (*body, tuple(items.values()))
+    if not all(type_of(value, inside.columns) for value in items.values()):
+        return None
+    if (moved := substituted(whole, _renamed(whole, seen, before, fresh))) is None:
+        return None
+    return [*moved[:-1], projecting(before.identity | dict(zip(items, moved[-1], strict=True)))]
+
+
+def _renamed(tree: Any, seen: Collection[str], around: Relation, fresh: Fresh) -> Items:
+    """For each variable of a tree's own, one that is none of the columns ``around``."""
+    own = sorted(mentioned(tree).difference(seen))
+    return {name: fresh(name) if name in around.columns else s.Variable(name) for name in own}

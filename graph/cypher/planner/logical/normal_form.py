@@ -1,0 +1,74 @@
+"""Applies the logical rewrites until none fits.
+
+Clauses are taken one by one. Where a rule fits the last few, its clauses take their place and are
+looked at again. Then ``demand.py`` goes backwards, which may let more rules fit.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from operator import is_
+from typing import Any
+
+from rayft.graph.cypher import syntax as s
+from rayft.graph.cypher.algebra.relations import Operation, Relation, relation_behind
+from rayft.graph.cypher.planner.logical.demand import demanded
+from rayft.graph.cypher.planner.logical.expressions import simplified
+from rayft.graph.cypher.planner.logical.joins import (
+    across_projection,
+    same_nodes,
+    unnested,
+    with_constants,
+)
+from rayft.graph.cypher.planner.logical.names import Fresh
+from rayft.graph.cypher.planner.logical.pushdown import filtered_early
+from rayft.graph.cypher.planner.logical.selections import selected_sooner
+from rayft.graph.cypher.syntax.variables import has_pattern
+
+__all__ = ["normal_form"]
+
+# Longer queries are scripts, and are planned as they are written. With these limits a query grows
+# and takes time by a constant factor at most.
+_CLAUSES_MAX = 64
+_REWRITES_MAX = 64
+
+# Each rule, and the kinds of the clauses that it gets.
+_RULES: tuple[tuple[Callable[..., list[Any] | None], tuple[Any, ...]], ...] = (
+    (with_constants, (s.Match,)),
+    (same_nodes, (s.Match,)),
+    (unnested, (s.CallSubquery | s.Unwind,)),
+    (selected_sooner, (s.Clause, s.With)),
+    (across_projection, (s.Match, s.With, s.Match)),
+)
+
+
+def normal_form(clauses: Sequence[s.Clause], given: Relation, fresh: Fresh) -> tuple[s.Clause, ...]:
+    """Clauses that mean the same for the rows ``given``. Only those around a pattern gain by it."""
+    has_match = any(isinstance(clause, (s.CallSubquery, s.Match)) for clause in clauses)
+    # A subquery that is the only clause is the body of IN TRANSACTIONS, or has nothing to join.
+    is_alone = len(clauses) == 1 and isinstance(clauses[0], s.CallSubquery)
+    if len(clauses) <= _CLAUSES_MAX and not is_alone and (has_match or has_pattern(tuple(clauses))):
+        operations = _rewritten(clauses, given, fresh)
+        clauses = demanded(operations)
+        if not all(map(is_, clauses, [each.clause for each in operations])):
+            clauses = [each.clause for each in _rewritten(clauses, given, fresh)]
+    return filtered_early(tuple(clauses))
+
+
+def _rewritten(clauses: Sequence[s.Clause], given: Relation, fresh: Fresh) -> list[Operation]:
+    done: list[Operation] = []
+    pending, rewrites = [*reversed(clauses)], 0
+    while pending:
+        clause, before = pending.pop(), done[-1].after if done else given
+        operation = Operation(clause, before, relation_behind(before, clause))
+        if isinstance(clause, (s.Match, s.Return, s.Set, s.Unwind, s.With)):
+            operation = operation._replace(clause=simplified(operation))
+        done.append(operation)
+        for rule, kinds in _RULES if rewrites < _REWRITES_MAX else ():
+            last = done[-len(kinds) :]
+            fits = len(last) == len(kinds) and all(map(isinstance, [o.clause for o in last], kinds))
+            if fits and (found := rule(fresh, *last)) is not None:
+                del done[-len(kinds) :]
+                pending, rewrites = pending + found[::-1], rewrites + 1
+                break
+    return done

@@ -1,0 +1,160 @@
+"""A question has the same answer and about the same work, however it is written."""
+
+from __future__ import annotations
+
+from functools import cache
+from math import inf
+from random import Random
+
+import pytest
+
+from tests.growth.work import Database
+
+_PEOPLE = 600
+# A spelling may take so many times the work of another, and one more pass over the people.
+_FACTOR, _SLACK = 3, 4 * _PEOPLE
+
+
+@cache
+def _database() -> Database:
+    database, random = Database(), Random(0)
+    known = [[a, (a + random.randrange(1, _PEOPLE)) % _PEOPLE] for a in [*range(_PEOPLE)] * 6]
+    for text in (
+        "CREATE CONSTRAINT FOR (p:P) REQUIRE p.id IS UNIQUE",
+        "UNWIND range(0, 4) AS c CREATE (city:C {id: c}) FOREACH (i IN range(c, $n - 1, 5) |"
+        " CREATE (:P {id: i, age: i % 61, name: 'p' + i})-[:IN]->(city))",
+        "UNWIND $known AS k MATCH (a:P {id: k[0]}), (b:P {id: k[1]})"
+        " CREATE (a)-[:K {at: (k[0] * 7919 + k[1] * 104729) % 1000}]->(b)",
+    ):
+        database.load(text, {"n": _PEOPLE, "known": known})
+    return database
+
+
+def _check(plain: str, other: str) -> None:
+    work, rows = _database().measure(plain, {}, inf)
+    other_work, other_rows = _database().measure(other, {}, inf)
+    assert sorted(other_rows) == sorted(rows), other
+    assert other_work <= _FACTOR * work + _SLACK, f"{plain}\n{other}"
+
+
+# Ways to go on from the node a to the node b, given the variables so far.
+_STEPS = (
+    "MATCH ({a}){step}({b}:P) WHERE {test}",
+    "WITH {all} MATCH ({a}){step}({b}:P) WITH * WHERE {test}",
+    "WITH *, {a} AS {b}_from, {a}.name AS {b}_unread MATCH ({b}_from){step}({b}:P) WHERE {test}",
+    "MATCH ({a}){step}{{1}}({b}:P WHERE {test})",
+    "MATCH ({b}_same){step}({b}:P) WHERE id({b}_same) = id({a}) AND {test}",
+    "OPTIONAL MATCH ({a}){step}({b}:P) WITH {all}, {b} WHERE {test}",
+    "CALL ({a}) {{ MATCH ({a}){step}(x:P) RETURN x AS {b} }} WITH * WHERE {test}",
+    "CALL {{ WITH {a} MATCH ({a}){step}({b}:P) WHERE {test} RETURN {b} }}",
+    "UNWIND [({a}){step}(x:P) | x] AS {b} WITH * WHERE {test}",
+)
+_ENDS = (
+    (
+        "RETURN count(@)",
+        "RETURN size(collect(@))",
+        "WITH @ ORDER BY @.name RETURN count(*)",
+        "WITH n0, collect(@) AS l UNWIND l AS m RETURN count(m)",
+    ),
+    (
+        "WITH n0, count(@) AS n RETURN n0.id, n",
+        "WITH n0, collect(@) AS l, collect(@.name) AS unread RETURN n0.id, size(l)",
+    ),
+    ("RETURN n0.age, sum(@.age)", "WITH n0.age AS x, @.age AS y, @ {.*} AS z RETURN x, sum(y)"),
+)
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_a_random_question_in_random_words(seed: int) -> None:
+    random = Random(seed)
+    plain, other, names = ["MATCH (n0:P)"], ["MATCH (n0:P)"], ["n0"]
+    for b in ("n1", "n2", "n3")[: random.randint(2, 3)]:
+        words = {
+            "all": ", ".join(names),
+            "a": random.choice(names[-2:]),
+            "b": b,
+            "step": random.choice(("-[:K]->", "<-[:K]-")),
+            "test": b + random.choice((".id = 7", ".name = 'p9'", *[".age > 9", ":P"] * 2)),
+        }
+        plain.append(_STEPS[0].format(**words))
+        other.append(random.choice(_STEPS).format(**words))
+        names.append(b)
+    ends = [end.replace("@", names[-1]) for end in random.choice(_ENDS)]
+    _check(" ".join([*plain, ends[0]]), " ".join([*other, random.choice(ends)]))
+
+
+_LIVES = "MATCH (p:P)-[:IN]->(c)"
+
+
+@pytest.mark.parametrize(
+    "branch",
+    [
+        "CALL (c) { MATCH (c)<--(o) RETURN o.id AS x ORDER BY o.name LIMIT 1 }",
+        "OPTIONAL MATCH (c)<-[:IN]-(o) WHERE o.id % 200 = 1 WITH *, o.id AS x",
+        "MATCH (c)<-[:IN]-(o) WHERE o.id % 200 = 1 WITH *, o.id AS x",
+        "MATCH (c)<-[*1..2]-(o) WHERE o.id % 600 = 1 WITH *, o.id AS x",
+        "WITH *, [(c)<--(o) WHERE o.id < 5 | o.id][0] AS x",
+    ],
+)
+def test_a_hub_is_expanded_once(branch: str) -> None:
+    end = "RETURN p.id, sum(x * p.age)"
+    each = f"{_LIVES} WITH DISTINCT p, c {branch} {end}"
+    _check(f"MATCH (c:C) {branch} WITH * SKIP 0 {_LIVES} {end}", each)
+
+
+_RISING = "(:P {id: 3})-[q:K]->()-[r:K]->()-[s:K]->()-[t:K]->()-[u:K]->()"
+_FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) AS n"
+
+
+@pytest.mark.parametrize(
+    ("plain", "other"),
+    [
+        (
+            f"{_LIVES}, (o:P {{age: p.age}}) WITH * SKIP 0 MATCH (o)-->(c) RETURN p.id, o.id",
+            f"{_LIVES} MATCH (c)<-[:IN]-(o) WHERE o.age = p.age RETURN p.id, o.id",
+        ),
+        (
+            "MATCH (o:P) WITH o.age AS a, max(o.id) AS n MATCH (p:P {age: a}) RETURN p.id, n",
+            "MATCH (p:P) CALL (p) { MATCH (o:P {age: p.age}) RETURN max(o.id) AS n } RETURN p.id, n",
+        ),
+        (
+            f"MATCH (p:P) WITH p ORDER BY p.name LIMIT 3 {_FRIENDS} RETURN p.name, n",
+            f"MATCH (p:P) {_FRIENDS} RETURN p.name, n ORDER BY p.name LIMIT 3",
+        ),
+        (
+            "MATCH (:P {id: 7})-[:K]-(b) RETURN b.id",
+            "CALL () { MATCH (a:P)-[:K]->(b) RETURN a, b UNION ALL MATCH (a:P)<-[:K]-(b)"
+            " RETURN a, b } WITH * WHERE a.id = 7 RETURN b.id",
+        ),
+        (
+            "MATCH (:C)<-[:IN]-(a)-[:K]->(b)-[:K]->(:P {id: 7}) RETURN a.id, b.id",
+            "MATCH (:C)<-[:IN]-(a)-[:K]->(b)-[:K]->(:P {name: 'p7'}) RETURN a.id, b.id",
+        ),
+        *(
+            (
+                f"MATCH {_RISING} WHERE q.at < r.at < s.at < t.at < u.at RETURN count(*)",
+                f"MATCH p = {path} RETURN count(*)",
+            )
+            for path in (
+                "(:P {id: 3})-[s:K*5]->()"
+                " WHERE all(i IN range(0, size(s) - 2) WHERE s[i].at < s[i + 1].at)",
+                "()<-[:K*5]-(:P {id: 3}) WITH p, [r IN relationships(p) | r.at] AS t"
+                " WHERE none(i IN range(1, length(p) - 1) WHERE t[i - 1] <= t[i])",
+            )
+        ),
+    ],
+)
+def test_a_question_in_other_words(plain: str, other: str) -> None:
+    _check(plain, other)
+
+
+@pytest.mark.parametrize("listed", ["[r IN s | r.at]", "[n IN nodes(p) | n.age]"])
+@pytest.mark.parametrize("path", ["(:P {id: 3})-[s:K*0..3]->()", "()-[s:K*..2]->()-->(:P {id: 3})"])
+def test_only_a_condition_on_all_pairs_prunes_a_path(listed: str, path: str) -> None:
+    for places in ("0, size(@) - 2", "1, size(@) - 2", "0, size(@) - 3", "0, length(p) - 2"):
+        for pair in ("@[i] < @[i + 1]", "@[i - 1] < @[i]", "@[i] < @[i + 1] + 9 * i"):
+            test = f"all(i IN range({places}) WHERE {pair})".replace("@", listed)
+            late, early = (
+                f"MATCH p = {path} {w} WHERE {test} RETURN count(*)" for w in ("WITH * SKIP 0", "")
+            )
+            assert _database().measure(early, {}, inf)[1] == _database().measure(late, {}, inf)[1]
