@@ -105,7 +105,8 @@ class _Maker:
 
     def unwind(self) -> str:
         pattern, end = _Maker(self.random, dict(self.scope), {}).pattern()
-        return f"UNWIND {self.one(*self.of('list') * 4, f'[{pattern} | {end}]')} AS {self.bind('node')}"
+        listed = self.one(*self.of("list") * 4, f"[{pattern} | {end}]")
+        return f"UNWIND {listed} AS {self.bind('node')}"
 
     def call(self) -> str:
         seen = {name: kind for name, kind in self.scope.items() if self.random.random() < 0.6}

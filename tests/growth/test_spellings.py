@@ -115,7 +115,8 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
         ),
         (
             "MATCH (o:P) WITH o.age AS a, max(o.id) AS n MATCH (p:P {age: a}) RETURN p.id, n",
-            "MATCH (p:P) CALL (p) { MATCH (o:P {age: p.age}) RETURN max(o.id) AS n } RETURN p.id, n",
+            "MATCH (p:P) CALL (p) { MATCH (o:P {age: p.age}) RETURN max(o.id) AS n }"
+            " RETURN p.id, n",
         ),
         (
             f"MATCH (p:P) WITH p ORDER BY p.name LIMIT 3 {_FRIENDS} RETURN p.name, n",

@@ -65,7 +65,7 @@ _COLUMNS: dict[type, Callable[[Any], _Use]] = {
     **dict.fromkeys((p.Cartesian, p.HashJoin), lambda s: (columns_of(s.right), ())),
     **dict.fromkeys((p.ProcedureCall, p.WritingCall), lambda s: ([v for _, v in s.yields], ())),
     p.Aggregation: lambda s: ((*dict(s.keys), *[item.name for item in s.aggregates]), ()),
-    p.Apply: lambda s: (dict(s.names), ()),
+    p.Apply: lambda s: (dict(s.names), s.imports),
     p.AsEntity: lambda s: ((s.variable,), (s.variable,)),
     p.BoundRelationship: lambda s: _between(s, (s.source_bound, s.target_bound)),
     p.BuildPath: lambda s: ((s.variable,), s.nodes + s.relationships),
@@ -169,6 +169,10 @@ def read_for(step: Any, asked: Iterable[str]) -> Names:
     if (step := narrowed(step, needed)) is None:
         return needed
     bound, read = map(_names, _use(step))
+    if isinstance(step, p.Apply):
+        return (needed - bound) | read
+    if isinstance(step, p.Memoize):
+        return (needed - bound) | read | free_variables(step.equal and step.equal[0])
     if isinstance(step, (p.Cartesian, p.HashJoin)):
         return (needed - bound) | free_variables(getattr(step, "left_keys", ()))
     if isinstance(step, (p.CountMatches, p.KeepOrder)):
@@ -176,11 +180,8 @@ def read_for(step: Any, asked: Iterable[str]) -> Names:
     for inner in inner_plans(step):
         supplied = getattr(step, "row", None), getattr(step, "begin", None)
         read |= argument_names(inner, wanted_inside(step, needed)).difference(supplied)
-    if isinstance(step, p.Apply):
-        read = read.intersection(step.imports)
-    else:
-        read |= free_variables(own_parts(step)).difference(p.STEP_COLUMNS)
-    if isinstance(step, (p.Create, p.Memoize, p.Merge)):
+    read |= free_variables(own_parts(step)).difference(p.STEP_COLUMNS)
+    if isinstance(step, (p.Create, p.Merge)):
         read = (read - bound).union(getattr(step, "bound", ()))
     return read if isinstance(step, PROJECTIONS) else (needed - bound) | read
 

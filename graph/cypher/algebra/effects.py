@@ -114,6 +114,7 @@ NODES = {node: effects for effects, nodes in _NODES for node in nodes}
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
 # The functions whose result depends on how often they were called before.
 _WITH_STATE = frozenset(("counter",))
+_CALLS = frozenset((s.FunctionCall, s.CallProcedure, p.ProcedureCall, p.WritingCall))
 _READS_NOTHING = (
     s.Binary,
     s.Case,
@@ -193,9 +194,8 @@ def is_row_wise(node: p.Plan) -> bool:
     return NODES[type(node)].row_wise and not is_write(node) and not tells_duplicates_apart(node)
 
 
-def _calls(tree: Any) -> Iterator[Any]:
-    calls = s.FunctionCall, s.CallProcedure, p.ProcedureCall
-    return (part for part in descendants(tree) if isinstance(part, calls))
+def _calls(tree: Any) -> list[Any]:
+    return [part for part in descendants(tree) if type(part) in _CALLS]
 
 
 def _is_users(call: Any) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher import syntax as s
 from rayft.graph.cypher.algebra.effects import is_write, keys_read, steps
-from rayft.graph.cypher.syntax.trees import all_nodes
+from rayft.graph.cypher.syntax.variables import descendants
 from rayft.graph.values.vector import CHUNK_ROWS
 
 __all__ = ["bulk_keys"]
@@ -33,7 +33,7 @@ def bulk_keys(plan: p.Plan) -> tuple[str, ...] | None:
     """The property keys that a plan reads, or None if its chunks must not be larger."""
     if all(step.rows <= 2 * CHUNK_ROWS for step in steps(plan)):
         return None
-    if any(map(_is_heavy, all_nodes(plan))):
+    if any(map(_is_heavy, descendants(plan))):
         return None
     found: set[str] = set()
     for keys in map(keys_read, steps(plan)):

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from rayft.graph.cypher.plan import Plan, children
 from rayft.graph.cypher.plan.base import plan_fields
-from rayft.graph.cypher.syntax.dataclass_fields import field_names
+from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS
 
 __all__ = [
     "bottom_up",
@@ -54,9 +55,9 @@ def inner_plans(step: Plan) -> tuple[Plan, ...]:
 
 
 def own_parts(step: Plan) -> tuple[Any, ...]:
-    """The values of a step's fields that are no plans."""
+    """The values of a step's fields that may hold expressions."""
     plans = plan_fields(type(step))
-    return tuple([getattr(step, n) for n in field_names(type(step)) or () if n not in plans])
+    return tuple([getattr(step, n) for n in TREE_FIELDS[type(step)] or () if n not in plans])
 
 
 def with_inner_plans(step: Any, change: Callable[[Plan], Plan]) -> Any:
@@ -81,14 +82,9 @@ def with_children(plan: Plan, change: Callable[[Plan], Plan], skipped: int = 0) 
 
 
 def bottom_up(plan: Plan, rule: Callable[[Plan], Plan]) -> Plan:
-    """Apply a rule to every node, inputs first. Not recursive: a plan may be deep."""
-    done: dict[int, Plan] = {}
-    stack = [(plan, False)]
-    while stack:
-        node, ready = stack.pop()
-        if ready:
-            done[id(node)] = rule(with_children(node, lambda child: done[id(child)]))
-        else:
-            stack.append((node, True))
-            stack.extend((child, False) for child in children(node))
-    return done[id(plan)]
+    """Apply a rule to every node, inputs first. It recurses only into inner plans."""
+    for step in chain_of(plan):
+        if len(plan_fields(type(step))) > hasattr(step, "input"):
+            step = with_inner_plans(step, partial(bottom_up, rule=rule))
+        plan = rule(stacked((step,), plan) if hasattr(step, "input") else step)
+    return plan

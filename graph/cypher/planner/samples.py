@@ -7,12 +7,15 @@ label with few nodes is looked at whole.
 
 from __future__ import annotations
 
+from collections import Counter
+
 import numpy as np
 
 from rayft.graph.cypher.planner.context import Way
 from rayft.graph.cypher.runtime.grouping import Grouper
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.values.text_vector import TextVector
 from rayft.graph.values.vector import IntArray
 
 __all__ = ["Sample"]
@@ -176,9 +179,11 @@ class Sample:
         if len(ids) > size:  # not at even steps, since values often repeat with a period
             ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
         values = (root.node_property if entity == "node" else root.relationship_property)(ids, key)
-        groups = Grouper(1, keeps_keys=False).assign([values], len(ids))[0]
-        counts = np.bincount(groups[~values.null_mask()])
-        return counts[counts > 0].tolist(), len(ids)
+        if values.typed or (isinstance(values, TextVector) and values.dictionary.is_distinct):
+            codes = values.codes if isinstance(values, TextVector) else values.data
+        else:
+            codes = Grouper(1, keeps_keys=False).assign([values], len(ids))[0]
+        return [*Counter(codes[~values.null_mask()].tolist()).values()], len(ids)
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
         if not len(nodes):

@@ -2,18 +2,51 @@
 
 from __future__ import annotations
 
-from rayft.graph.cypher.planner.context import IndexUse, Statistics
+from collections.abc import Hashable
+from dataclasses import replace
+
+from rayft.graph.cypher.planner.context import IndexUse, Statistics, Way
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.restricted.estimates import counts_of
 from rayft.graph.storage.reading.interface import GraphReads
 from rayft.graph.storage.schema import POINT, RANGE, SEARCHED, TEXT
 
-__all__ = ["graph_magnitude", "statistics_of"]
+__all__ = ["Counted", "graph_magnitude", "noting_counts", "statistics_of"]
+
+Counted = tuple[bool, str]  # whether it is a label or else a type, and its name
 
 # A plan is made anew when the number of nodes or of relationships has grown or shrunk by a factor
 # of about 2 ** _BITS: estimates only choose between ways that are all correct.
 _BITS = 3
 _SHARED_PLANS_ENTITIES_MAX = 10_000
+
+
+def noting_counts(statistics: Statistics, asked: set[Counted]) -> Statistics:
+    """The same statistics, which add to ``asked`` the labels and types that a plan rests on."""
+
+    def label_count(label: str) -> int:
+        asked.add((True, label))
+        return statistics.label_count(label)
+
+    def type_count(name: str) -> int:
+        asked.add((False, name))
+        return statistics.type_count(name)
+
+    def degree(label: str | None, types: tuple[str, ...], direction: str) -> float:
+        asked.update((False, name) for name in types)
+        return statistics.degree(label, types, direction)
+
+    def degree_behind(arrival: Way, onward: Way) -> float:
+        asked.update((False, name) for name in onward[1])
+        return statistics.degree_behind(arrival, onward)
+
+    return replace(
+        statistics,
+        label_count=label_count,
+        type_count=type_count,
+        degree=degree,
+        degree_behind=degree_behind,
+    )
 
 
 def statistics_of(root: GraphReads) -> Statistics:
@@ -49,17 +82,24 @@ def statistics_of(root: GraphReads) -> Statistics:
     )
 
 
-def graph_magnitude(root: GraphReads) -> tuple[int, int, bool, str]:
+def graph_magnitude(root: GraphReads, counted: tuple[Counted, ...]) -> Hashable:
     """A coarse size of a root's graph, which changes when its plans should be made anew.
 
     Small graphs of one size share their plans. A large one has its own, since the same number of
-    nodes may be divided among labels quite differently, and a bad plan would cost much.
+    nodes may be divided among labels quite differently, and a bad plan would cost much. For the
+    same reason its size includes that of each label and type that is ``counted``.
     """
     nodes, relationships = root.node_count, root.relationship_count
-    owner = root.database if nodes + relationships > _SHARED_PLANS_ENTITIES_MAX else ""
+    owner, sizes = "", 0
+    if nodes + relationships > _SHARED_PLANS_ENTITIES_MAX:
+        owner = root.database
+        for is_label, name in counted:
+            count = root.label_count(name) if is_label else root.type_count(name)
+            sizes = sizes << 5 | 1 + (count >> _BITS).bit_length() // _BITS
     return (
         nodes.bit_length() // _BITS,
         relationships.bit_length() // _BITS,
         bool(root.dangling),
         owner,
+        sizes,
     )

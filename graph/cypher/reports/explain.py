@@ -2,6 +2,7 @@
 
 A node of the plan is ``{"operatorType", "args", "identifiers", "children"}``; of a PROFILE also
 ``rows`` and ``time`` (nanoseconds of its own), the same inside ``args``, and ``Memory`` there.
+An operator that never ran has ``Executed: false`` there.
 There are no ``dbHits``, because the store does not count them. The ``Details`` of an operator are
 Cypher (``plan_details.py``).
 """
@@ -127,19 +128,21 @@ def _operators(
     stack: list[tuple[p.Plan, tuple[p.Plan, ...], list[dict[str, Any]]]] = [(plan, (), top)]
     while stack:
         node, earlier, siblings = stack.pop()
-        measured = Measured()
+        measured, has_run = Measured(), False
         # Nobody asks about these steps, so they count as the one below them.
         while isinstance(node, (p.Prune, p.Stages, p.PreviousStage)):
-            _add(measured, profile, numbers[id(node)])
+            has_run |= _add(measured, profile, numbers[id(node)])
             if isinstance(node, p.Prune):
                 node = node.input
             else:
                 stages = node.parts if isinstance(node, p.Stages) else earlier
                 node, earlier = stages[-1], stages[:-1]
-        _add(measured, profile, numbers[id(node)])
+        has_run |= _add(measured, profile, numbers[id(node)])
         described = map_of(node)
         if profile is not None:
             _show_measured(described, measured, profile)
+            if not has_run:
+                described["args"]["Executed"] = False
             if numbers[id(node)] in profile.parts:
                 _show_parts(described["args"], profile.parts[numbers[id(node)]])
         siblings.append(described)
@@ -181,12 +184,14 @@ def _rounded(rows: float) -> float:
     return round(rows, 3) if rows >= 1 else float(f"{rows:.3g}")
 
 
-def _add(measured: Measured, profile: Profile | None, number: int) -> None:
+def _add(measured: Measured, profile: Profile | None, number: int) -> bool:
+    """Add what an operator has done, and say whether it has run."""
     found = profile.operators.get(number) if profile is not None else None
     if found is not None:
         measured.rows = found.rows
         measured.seconds += found.seconds
         measured.peak_bytes += found.peak_bytes
+    return found is not None
 
 
 def _show_measured(node: dict[str, Any], measured: Measured, profile: Profile) -> None:

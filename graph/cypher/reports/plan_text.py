@@ -53,6 +53,8 @@ def _lines(node: dict[str, Any], depth: int) -> Iterator[tuple[str, dict[str, An
 def _cell(arguments: dict[str, Any], key: str, form: str) -> str:
     if key not in arguments:
         return ""
+    if key != "EstimatedRows" and not arguments.get("Executed", True):
+        return "never ran" if key == "Rows" else ""
     value = arguments[key]
     return form.format(value / 1_000_000 if key == "Time" else value)
 

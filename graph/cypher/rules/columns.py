@@ -1,11 +1,11 @@
 """Columns that nobody asks for any more are dropped before rows are multiplied.
 
-``MATCH (u:User) WITH u, u.bio AS bio MATCH (u)-[r:KNOWS]->(f) RETURN f``::
+``MATCH (u:User) WITH u, -u.age AS up MATCH (u)-[r:KNOWS]->(f) RETURN f``::
 
     Projection f                        Projection f
     Expand(All) (u)-[r:KNOWS]->(f)      Expand(All) (u)-[:KNOWS]->(f)
-    Projection u, u.bio AS bio          Prune
-    NodeByLabelScan u:User              Projection u, u.bio AS bio
+    Projection u, -u.age AS up          Prune
+    NodeByLabelScan u:User              Projection u, -u.age AS up
                                         NodeByLabelScan u:User
 
 The rule goes from the result down with the set of names that are needed, and puts a ``Prune``
@@ -21,7 +21,14 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.algebra.columns import SCANS, bound_by, narrowed, read_for, wanted_inside
+from rayft.graph.cypher.algebra.columns import (
+    SCANS,
+    argument_names,
+    bound_by,
+    narrowed,
+    read_for,
+    wanted_inside,
+)
 from rayft.graph.cypher.algebra.effects import WRITES
 from rayft.graph.cypher.plan.walk import chain_of, stacked, with_inner_plans
 from rayft.graph.cypher.syntax.variables import Names
@@ -67,7 +74,7 @@ def _pruned_inside(step: Any, needed: Names) -> Any:
     if isinstance(step, (p.Cartesian, p.HashJoin)):
         return replace(pruned, right=_only(pruned.right, wanted_inside(step, needed)))
     if isinstance(step, p.Apply):
-        read = read_for(pruned, bound_by(step))
+        read = argument_names(pruned.inner, bound_by(step))
         return replace(pruned, imports=tuple(name for name in step.imports if name in read))
     return pruned
 

@@ -73,6 +73,8 @@ _FEW_SOURCES = 64
 _MANY_MATCHES = 500
 # A relationship is measured in the time that so many of its matches are listed.
 _MEASURED_ROWS = 3
+# An equality that fewer pairs pass is sooner hashed than tested for each pair that was counted.
+_JOINED_SHARE = 0.05
 # The steps that pass a weight on, as one of the columns of their input.
 _PASSING = (
     p.Extend,
@@ -346,9 +348,17 @@ def _longest_run(chain: Sequence[Any], asked: _Asked, place: _Place) -> _Run | N
     gathered, longest = Gathered(), None
     for length, step in enumerate(chain, 1):
         if not gathered.take(step):
-            break
+            return None if _is_join(step, gathered) else longest
         longest = _run_of(gathered, chain[:length], asked, place) or longest
     return longest
+
+
+def _is_join(step: p.Plan, gathered: Gathered) -> bool:
+    """Whether few pairs of a pattern's nodes pass an equality. ``memoize.py`` finds just those."""
+    if not isinstance(step, p.Filter) or getattr(step.predicate, "operator", "") != "=":
+        return False
+    is_within = len(gathered.links) == 2 and read_for(step, ()) <= gathered.columns
+    return is_within and step.rows < _JOINED_SHARE * step.input.rows
 
 
 def _run_of(gathered: Gathered, run: Sequence[Any], asked: _Asked, place: _Place) -> _Run | None:

@@ -132,10 +132,11 @@ class _Rule:
         if isinstance(first, p.Union):
             parts = (self.visit(part, bound_by(first), key) for part in first.parts)
             first = replace(first, parts=tuple(parts))
+        firsts = [at for at, step in enumerate(chain) if isinstance(step, _FIRST)]
         is_inner, key = key != frozenset(), key if isinstance(first, p.Argument) else None
         # The columns that have one value in all rows, and those that hold one relationship.
         constants, singles, at = frozenset[str](), frozenset[str](), 0
-        while at < len(chain):
+        while firsts and at <= firsts[-1]:
             branch = self._branch(chain[at : at + _STEPS_MAX], key, constants, singles)
             taken = chain[at : at + (branch.length if branch else 1)]
             at += len(taken)
@@ -149,8 +150,7 @@ class _Rule:
                 constants = constants | new if key == frozenset() else constants - new
                 is_link = isinstance(step, (p.Expand, p.RelationshipScan))
                 singles = singles | new if is_link else singles - new
-        found: p.Plan = first
-        return found
+        return stacked(chain[at:], first)
 
     def _visit_inside(self, step: Any, key: Key) -> Any:
         if not isinstance(step, _JOINS):
@@ -243,7 +243,7 @@ class _Rule:
 
 def _needed_below(chain: Sequence[p.Plan], needed: Names) -> Names:
     for step in reversed(chain):
-        needed = read_for(step, needed)
+        needed = read_for(step, needed | bound_by(step))
     return needed
 
 

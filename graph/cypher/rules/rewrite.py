@@ -75,7 +75,12 @@ RULES: dict[str, _Rule] = {
     "separate_aggregates": _at_each_node(separate_aggregates, p.Aggregation),
     "prune_columns": lambda plan, given: prune_columns(plan, given.names),
     "reach": _with_any(lambda plan, _: reach(plan), p.Optional, p.VariableExpand),
-    "count_matches": lambda plan, given: count_matches(plan, given.statistics),
+    "count_matches": _with_any(
+        lambda plan, given: count_matches(plan, given.statistics),
+        p.Aggregation,
+        p.Distinct,
+        p.RollUp,
+    ),
     "ends": _with_any(lambda plan, _: ends(plan), p.Aggregation, p.Distinct),
     "memoize": _with_any(
         lambda plan, given: memoize(plan, given.names, given.statistics),

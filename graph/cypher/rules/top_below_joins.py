@@ -66,7 +66,9 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
         keyed = p.Extend(source, tuple(zip(names, values, strict=True)), rows=source.rows)
         order = tuple((name, down) for name, (_, down) in zip(names, items, strict=True))
         first = p.Top(keyed, order, count, None, rows=plan.rows)
-    fewer = [replace(step, rows=step.rows * plan.rows / source.rows) for step in chain[at:]]
+    fewer = [
+        replace(step, rows=step.rows * plan.rows / max(source.rows, 1.0)) for step in chain[at:]
+    ]
     return replace(plan, input=stacked(fewer, first))
 
 

@@ -25,7 +25,12 @@ from rayft.graph.cypher.operators.base import ONE_ROW, Operator
 from rayft.graph.cypher.plan import CountStore, Plan
 from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.planner import plan_query
-from rayft.graph.cypher.planner.statistics import graph_magnitude, statistics_of
+from rayft.graph.cypher.planner.statistics import (
+    Counted,
+    graph_magnitude,
+    noting_counts,
+    statistics_of,
+)
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.rules.products import multiplies
 from rayft.graph.cypher.rules.steps import one_step
@@ -82,6 +87,7 @@ class Shape:
     """A statement with its literals lifted out."""
 
     __slots__ = (
+        "_counted",
         "_plans",
         "_restricted_plans",
         "analysed",
@@ -113,32 +119,33 @@ class Shape:
         self.procedures = procedures
         self.functions = functions or {}
         self._plans = _Plans()
+        self._counted: tuple[Counted, ...] = ()  # what any of the plans rests on
         # A plan follows the counts and indexes of what its user sees, and EXPLAIN shows them.
         self._restricted_plans: dict[Hashable, _Plans] = {}
 
     def executable(self, root: GraphReads) -> Executable:
         """The plan for a root, made now if there is none yet that fits."""
         if root.restrictions is None:
-            plans, magnitude = self._plans, graph_magnitude(root)
+            plans, stored = self._plans, root
         else:
-            plans = self._plans_for(root.restrictions)
-            magnitude = graph_magnitude(stored_root(root))
+            plans, stored = self._plans_for(root.restrictions), stored_root(root)
+        magnitude = graph_magnitude(stored, self._counted)
         latest = plans.latest
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2]
-        epoch = (magnitude, root.schema.key)
-        found = plans.executables.get(epoch)
+        found = plans.executables.get((magnitude, root.schema.key))
         if found is None:
             found = self._plan(root)
             _make_room(plans.executables, _EXECUTABLES_MAX)
-            plans.executables[epoch] = found
+            magnitude = graph_magnitude(stored, self._counted)
+            plans.executables[magnitude, root.schema.key] = found
         # A weak reference: an index that was dropped must not live on in a cache of plans.
         plans.latest = (weakref.ref(root.schema), magnitude, found)
         return found
 
     def planned(self, root: GraphReads) -> Executable | None:
         """The plan that ``executable`` would give for a root without restrictions, if it exists."""
-        latest, magnitude = self._plans.latest, graph_magnitude(root)
+        latest, magnitude = self._plans.latest, graph_magnitude(root, self._counted)
         if latest is not None and latest[0]() is root.schema and latest[1] == magnitude:
             return latest[2]
         return self._plans.executables.get((magnitude, root.schema.key))
@@ -166,9 +173,12 @@ class Shape:
 
     def _planned(self, root: GraphReads) -> Executable:
         assert isinstance(self.statement, Query)
-        statistics = statistics_of(root)
+        asked: set[Counted] = set()
+        statistics = noting_counts(statistics_of(root), asked)
         planned = plan_query(self.statement, statistics, self.procedures)
         plan = rewrite_plan(planned.plan, planned.fields, statistics)
+        if len(asked) > 1:  # with one alone there is nothing to compare
+            self._counted = tuple(sorted(asked.union(self._counted)))
         operator = compile_plan(plan, self.procedures, self.functions)
         if self.analysed.uses_gds:  # it needs its own caller, and may write in an aggregation
             return Executable(plan, operator, planned.fields, False, multiplies(plan))

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import fields, is_dataclass
 
-__all__ = ["field_names"]
+__all__ = ["TREE_FIELDS", "field_names"]
 
 _NAMES: dict[type, tuple[str, ...] | None] = {}
 
@@ -17,3 +18,19 @@ def field_names(kind: type) -> tuple[str, ...] | None:
         names = tuple(item.name for item in fields(kind)) if is_dataclass(kind) else None
         _NAMES[kind] = names
         return names
+
+
+class _TreeFields(dict[type, tuple[str, ...] | None]):
+    """The fields of each dataclass that are declared to hold more than names, numbers and flags."""
+
+    def __missing__(self, kind: type) -> tuple[str, ...] | None:
+        self[kind] = names = (
+            tuple(f.name for f in fields(kind) if not _FLAT.fullmatch(str(f.type)))
+            if is_dataclass(kind)
+            else None
+        )
+        return names
+
+
+_FLAT = re.compile(r"(?:\W|None|Direction|bool|float|int|str|tuple)*")
+TREE_FIELDS = _TreeFields()

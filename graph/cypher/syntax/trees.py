@@ -14,6 +14,7 @@ from typing import Any
 
 from rayft.graph.cypher import syntax
 from rayft.graph.cypher.syntax import Clause, Create, Expression, Merge
+from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS
 
 __all__ = [
     "AGGREGATES",
@@ -120,16 +121,9 @@ _PATTERNS = (
 )
 
 
-_FIELDS: dict[type, tuple[str, ...]] = {}
-
-
 def _fields(cls: Any) -> tuple[str, ...]:
-    """Fields that may hold expressions: all but the offset into the text."""
-    names = _FIELDS.get(cls)
-    if names is None:
-        names = tuple(field.name for field in dataclasses.fields(cls) if field.name != "position")
-        _FIELDS[cls] = names
-    return names
+    """Fields that may hold expressions."""
+    return TREE_FIELDS[cls] or ()
 
 
 def _expressions(value: Any) -> Iterator[Expression]:

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher.syntax import (
     Binary,
+    CallSubquery,
     Expression,
     Lambda,
     ListComprehension,
     NodePattern,
+    Projection,
     Quantifier,
     Reduce,
     RelationshipPattern,
@@ -20,7 +22,7 @@ from rayft.graph.cypher.syntax import (
     SetProperties,
     Variable,
 )
-from rayft.graph.cypher.syntax.dataclass_fields import field_names
+from rayft.graph.cypher.syntax.dataclass_fields import TREE_FIELDS
 from rayft.graph.cypher.syntax.trees import PATTERNS
 
 __all__ = [
@@ -37,31 +39,34 @@ __all__ = [
 
 Names = frozenset[str]
 
-_ATOMS = frozenset((str, int, float, bool, type(None)))
+_BINDING_TYPES = frozenset((Lambda, ListComprehension, Quantifier, Reduce))
 _PATTERN_TYPES = frozenset(PATTERNS)
 
 
 def nodes_below(node: Any) -> list[Any]:
     """The nodes directly below a node or in a tuple, those in tuples within it included."""
     found: list[Any] = []
-    is_tuple = isinstance(node, tuple)
-    for each in node if is_tuple else field_names(type(node)) or ():
-        value = each if is_tuple else getattr(node, each)
-        if type(value) in _ATOMS:
-            continue
-        if isinstance(value, tuple):
-            found += nodes_below(value) if value else ()
-        elif field_names(type(value)) is not None:
-            found.append(value)
+    _gather(node, found)
     return found
 
 
-def descendants(tree: Any) -> Iterator[Any]:
+def _gather(node: Any, found: list[Any]) -> None:
+    is_tuple = type(node) is tuple
+    for each in node if is_tuple else TREE_FIELDS[type(node)] or ():
+        value = each if is_tuple else getattr(node, each)
+        if TREE_FIELDS[type(value)] is not None:
+            found.append(value)
+        elif type(value) is tuple and value:
+            _gather(value, found)
+
+
+def descendants(tree: Any) -> list[Any]:
     """A tree and all nodes in it, parents first."""
-    stack = [tree]
-    while stack:
-        yield (node := stack.pop())
-        stack += nodes_below(node)
+    found = [tree]
+    for node in found:
+        if TREE_FIELDS[type(node)] != ():
+            _gather(node, found)
+    return found
 
 
 def has_pattern(tree: Any) -> bool:
@@ -71,9 +76,8 @@ def has_pattern(tree: Any) -> bool:
 
 def takes_all(tree: Any) -> bool:
     """Whether a tree has a ``*``, by which it may use variables without naming them."""
-    return any(
-        getattr(n, "star", False) or getattr(n, "everything", False) for n in descendants(tree)
-    )
+    projections = [n for n in descendants(tree) if type(n) in (CallSubquery, Projection)]
+    return any(n.star if type(n) is Projection else n.everything for n in projections)
 
 
 def all_of(predicates: Iterable[Expression]) -> Expression | None:
@@ -90,8 +94,23 @@ def free_variables(node: Any) -> frozenset[str]:
 
     Variables inside a pattern count as free: the caller intersects with what is bound.
     """
-    if isinstance(node, Variable):
+    if type(node) is Variable:
         return frozenset((node.name,))
+    found: set[str] = set()
+    nodes = [node]
+    for each in nodes:
+        if (kind := type(each)) is Variable:
+            found.add(each.name)
+        elif kind in _BINDING_TYPES:
+            found |= _free_around(each)
+        else:
+            if (kind is NodePattern or kind is RelationshipPattern) and each.variable is not None:
+                found.add(each.variable)
+            _gather(each, nodes)
+    return frozenset(found)
+
+
+def _free_around(node: Lambda | ListComprehension | Quantifier | Reduce) -> Names:
     if isinstance(node, ListComprehension):
         inner = free_variables(node.predicate) | free_variables(node.projection)
         return free_variables(node.source) | (inner - {node.variable})
@@ -100,14 +119,7 @@ def free_variables(node: Any) -> frozenset[str]:
     if isinstance(node, Reduce):
         body = free_variables(node.body) - {node.variable, node.accumulator}
         return free_variables(node.initial) | free_variables(node.source) | body
-    if isinstance(node, Lambda):
-        return free_variables(node.body) - set(node.variables)
-    found: set[str] = set()
-    if isinstance(node, (NodePattern, RelationshipPattern)) and node.variable is not None:
-        found.add(node.variable)
-    for part in nodes_below(node):
-        found |= free_variables(part)
-    return frozenset(found)
+    return free_variables(node.body) - set(node.variables)
 
 
 def rewrite(node: Any, visit: Callable[[Any], Any]) -> Any:
@@ -121,13 +133,13 @@ def rewrite(node: Any, visit: Callable[[Any], Any]) -> Any:
         for part in node:
             parts.append(rewrite(part, visit))  # noqa: PERF401
         return tuple(parts) if any(a is not b for a, b in zip(parts, node, strict=True)) else node
-    names = field_names(type(node))
+    names = TREE_FIELDS[type(node)]
     if names is None:
         return node
     changes = {}
     for name in names:
         value = getattr(node, name)
-        if isinstance(value, tuple) or field_names(type(value)) is not None:
+        if (type(value) is tuple and value) or TREE_FIELDS[type(value)] is not None:
             changed = rewrite(value, visit)
             if changed is not value:
                 changes[name] = changed

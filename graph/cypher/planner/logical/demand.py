@@ -48,7 +48,7 @@ def demanded(operations: Sequence[Operation]) -> list[Any]:
     """The clauses without what nobody reads."""
     later: list[Any] = []
     lives = [frozenset(operations[-1].after.columns)]  # before each of the later clauses
-    for clause, before, _ in reversed(operations):
+    for at, (clause, before, _) in reversed([*enumerate(operations)]):
         if isinstance(clause, s.With) and later:
             if unwound := _unwound(clause, later, lives[1], before):
                 clause, later, lives = unwound, later[1:], lives[1:]
@@ -58,7 +58,7 @@ def demanded(operations: Sequence[Operation]) -> list[Any]:
         elif isinstance(clause, s.Match):
             clause = _without_idle_names(clause, lives[0].union(before.columns))
         later.insert(0, clause)
-        lives.insert(0, _live_before(clause, lives[0], before))
+        lives.insert(0, _live_before(clause, lives[0], before) if at else frozenset())
     return later
 
 
@@ -94,7 +94,7 @@ def _without_idle_parts(clause: s.With, following: Any, live: Names, before: Rel
     idle = [i for i in shape.items if i.name not in live and type_of(i.expression, types)]
     if not idle or shape.distinct or takes_all(own):
         return clause
-    read, parts, is_grouped = mentioned(own), [*descendants(own)], groups(shape)
+    read, parts, is_grouped = mentioned(own), descendants(own), groups(shape)
     idle = [i for i in idle if i.name not in read and i.expression not in parts]
     idle = [i for i in idle if aggregates(i.expression) == is_grouped]
     idle = [i for i in idle if not (shape.star and i.name in types)]
@@ -180,7 +180,7 @@ def _with_size(item: s.ProjectionItem, clauses: list[Any], before: Relation) -> 
             break
     else:
         return None
-    parts = [*descendants(read := tuple(readers))]
+    parts = descendants(read := tuple(readers))
     sizes = (n for n in parts if type(n) is s.FunctionCall and n.name == "size")
     size = next((call for call in sizes if free_variables(call) == {name}), None)
     if size is None or name in mentioned(_replaced(read, size, s.Literal(0))):

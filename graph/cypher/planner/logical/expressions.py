@@ -28,18 +28,36 @@ from rayft.graph.cypher.algebra.types import (
 )
 from rayft.graph.cypher.planner.logical.names import mentioned, substituted
 from rayft.graph.cypher.syntax.trees import bound_variables, conjuncts
-from rayft.graph.cypher.syntax.variables import all_of, free_variables, has_pattern, rewrite
+from rayft.graph.cypher.syntax.variables import (
+    all_of,
+    descendants,
+    free_variables,
+    has_pattern,
+    rewrite,
+)
 
-__all__ = ["counted", "simplified"]
+__all__ = ["counted", "may_simplify", "simplified"]
 
 # Longer chains stay whole, since a search finds their ends sooner.
 _UNROLLED_HOPS_MAX = 3
+_BEGINNINGS = frozenset(
+    (
+        s.CountSubquery,
+        s.ExistsSubquery,
+        s.FunctionCall,
+        s.QuantifiedPath,
+        s.Quantifier,
+        s.RelationshipPattern,
+    )
+)
 _ANYONE = s.NodePattern(None, (), None)
 
 
 def simplified(operation: Operation) -> Any:
     """A clause with the plain form of each expression and pattern."""
     clause, before, after = operation
+    if not may_simplify(clause):
+        return clause
     # ORDER BY must still equal an item, so both get the same form, whichever columns they see.
     types = {**before.columns}
     types |= {n: kind if types.get(n, kind) == kind else ANY for n, kind in after.columns.items()}
@@ -61,6 +79,14 @@ def simplified(operation: Operation) -> Any:
         if (plain := [_as_existence(test, types) or test for test in tests]) != tests:
             clause = replace(clause, where=all_of(plain))
     return rewrite(clause, visit)
+
+
+def may_simplify(tree: Any) -> bool:
+    """Whether a tree has a part that one of the forms above begins with."""
+    for node in [node for node in descendants(tree) if type(node) in _BEGINNINGS]:
+        if getattr(node, "hops", True) and getattr(node, "name", "size") == "size":
+            return True
+    return False
 
 
 def counted(call: s.FunctionCall, types: Types) -> s.Expression | None:

@@ -23,17 +23,24 @@ from rayft.graph.cypher.algebra.relations import (
 )
 from rayft.graph.cypher.algebra.types import (
     NODE,
-    is_constant,
     is_total_match,
     pattern_types,
     type_of,
 )
 from rayft.graph.cypher.planner.logical.names import Fresh, mentioned, substituted
-from rayft.graph.cypher.planner.matching.matches import joins
+from rayft.graph.cypher.planner.matching.matches import may_join
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import all_of
+from rayft.graph.cypher.syntax.variables import all_of, has_pattern, takes_all
 
-__all__ = ["across_projection", "same_nodes", "unnested", "with_constants"]
+__all__ = [
+    "across_projection",
+    "equated",
+    "one_projection",
+    "same_nodes",
+    "unnested",
+    "with_constants",
+    "without_projection",
+]
 
 
 def with_constants(fresh: Fresh, last: Operation) -> list[Any] | None:
@@ -55,7 +62,7 @@ def same_nodes(fresh: Fresh, last: Operation) -> list[Any] | None:
     match, before, after = last
     tests = [] if match.optional else conjuncts(match.where)
     for test in tests:
-        ends = _equated(test)
+        ends = equated(test)
         if len(ends) != 2 or any(after.columns.get(name) != NODE for name in ends):
             continue
         kept, new = sorted(ends, key=lambda name: (name not in before.columns, name))
@@ -67,15 +74,41 @@ def same_nodes(fresh: Fresh, last: Operation) -> list[Any] | None:
     return None
 
 
-def _equated(test: s.Expression) -> set[str]:
+def equated(test: s.Expression) -> set[str]:
     """The variables of ``a = b``, or of the same test of their ids."""
     match test:
         case s.Binary("=", s.Variable(one), s.Variable(other)):
             return {one, other}
         case s.Binary("=", s.FunctionCall(name, (left,)), s.FunctionCall(same, (right,))):
             if name == same and name in ("id", "elementid"):
-                return _equated(s.Binary("=", left, right)) if type(left) is s.Variable else set()
+                return equated(s.Binary("=", left, right)) if type(left) is s.Variable else set()
     return set()
+
+
+def one_projection(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | None:
+    """``WITH a.k AS x WITH x AS y`` is ``WITH a.k AS y``."""
+    lower, upper = _plain_items(first), _plain_items(last)
+    if lower is None or upper is None or first.before.imported.keys() & lower.keys() - upper.keys():
+        return None
+    values = substituted(tuple(upper.values()), lower)
+    return None if values is None else [projecting(dict(zip(upper, values, strict=True)))]
+
+
+def without_projection(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | None:
+    """``WITH a, b RETURN a.k`` is ``RETURN a.k``, unless a dropped name could mean something."""
+    items = _plain_items(first)
+    if items is None or any(value != s.Variable(name) for name, value in items.items()):
+        return None
+    return None if takes_all(last.clause) or has_pattern(last.clause) else [last.clause]
+
+
+def _plain_items(operation: Operation) -> Items | None:
+    """The items of a WITH that does nothing but name variables, properties and parameters."""
+    clause, before, _ = operation
+    items = items_of(clause.projection, before)
+    plain = s.Literal, s.Parameter, s.Property, s.Variable
+    is_plain = all(isinstance(v, plain) and type_of(v, before.columns) for v in items.values())
+    return items if is_plain and not clause.where and is_map(clause.projection) else None
 
 
 def across_projection(
@@ -86,19 +119,18 @@ def across_projection(
     ``MATCH (a)-->(b) WITH b AS c MATCH (c)-->(d)`` is ``MATCH (a)-->(b) MATCH (b)-->(d) WITH b AS
     c, d``.
     """
-    clause, match, before = between.clause, last.clause, between.before
-    if match.optional or first.clause.optional or clause.where or not is_map(clause.projection):
+    match, before = last.clause, between.before
+    if (
+        not may_join(first.clause)
+        or not may_join(match)
+        or (items := _plain_items(between)) is None
+    ):
         return None
-    items = items_of(clause.projection, before)
-    for value in items.values():
-        is_plain = isinstance(value, (s.Property, s.Variable)) and type_of(value, before.columns)
-        if not is_plain and not is_constant(value):
-            return None
     if not is_total_match(match.patterns, match.where, last.before.columns):
         return None
     own = _renamed(match, last.before.columns, before, fresh)
     moved = substituted(match, items | own)
-    if moved is None or not joins([first.clause], moved):
+    if moved is None or pattern_types(moved.patterns).keys().isdisjoint(before.columns):
         return None
     found = {name: own[name] for name in pattern_types(match.patterns) if name in own}
     return [first.clause, moved, projecting(items | found)]

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 from collections.abc import Set
 from dataclasses import replace
-from itertools import islice
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
@@ -56,7 +55,7 @@ def selected_sooner(fresh: Fresh, first: Operation, last: Operation) -> list[Any
 
 
 def _is_large(test: s.Expression) -> bool:
-    return any(islice(descendants(test), _PARTS_MAX, None))
+    return len(descendants(test)) > _PARTS_MAX
 
 
 def _with_test(operation: Operation, test: s.Expression) -> list[Any] | None:

@@ -24,7 +24,7 @@ from rayft.graph.cypher.syntax import (
 from rayft.graph.cypher.syntax.trees import conjuncts, walk
 from rayft.graph.cypher.syntax.variables import free_variables, has_pattern
 
-__all__ = ["apart_from_rows", "joins", "together"]
+__all__ = ["apart_from_rows", "may_join", "together"]
 
 # For so many rows, one search for all paths costs less than one for a part of them for each row.
 _MANY_ROWS = 10
@@ -34,7 +34,7 @@ def together(clauses: Iterable[Clause]) -> list[Sequence[Any]]:
     """The clauses in groups; a group of more than one is to be planned as one pattern."""
     groups: list[list[Clause]] = []
     for clause in clauses:
-        if groups and joins(groups[-1], clause):
+        if groups and _joins(groups[-1], clause):
             groups[-1].append(clause)
         else:
             groups.append([clause])
@@ -83,10 +83,10 @@ def _searches(path: PathPattern) -> bool:
     return repeats or path.selector is not None or path.shortest is not None
 
 
-def joins(group: list[Clause], clause: Clause) -> bool:
+def _joins(group: list[Clause], clause: Clause) -> bool:
     """Whether a MATCH goes on from what the group has found, and can be planned with it."""
     before = [match for match in group if isinstance(match, Match)]
-    if not isinstance(clause, Match) or not all(map(_is_plain, (*before, clause))):
+    if not isinstance(clause, Match) or not all(map(may_join, (*before, clause))):
         return False
     # A subquery may have variables of its own that are named like those of a later clause.
     if not before or has_pattern(tuple((match.patterns, match.where) for match in before)):
@@ -97,15 +97,22 @@ def joins(group: list[Clause], clause: Clause) -> bool:
     return bool(again) and not again & relationships
 
 
-def _is_plain(match: Match) -> bool:
-    """Whether a MATCH is not optional, and has only single relationships and unnamed paths."""
+def may_join(match: Match) -> bool:
+    """Whether a MATCH is not optional, and has only unnamed paths of a bounded length."""
     return not match.optional and all(
         path.variable is None
         and path.shortest is None
         and path.selector is None
         and path.mode is None
         and all(
-            isinstance(step, RelationshipPattern) and step.hops is None
+            isinstance(step, RelationshipPattern)
+            and (
+                step.hops is None
+                or (
+                    step.hops[1]
+                    and not (step.search or step.filter or step.where or step.properties)
+                )
+            )
             for step in path.relationships
         )
         for path in match.patterns

@@ -116,8 +116,8 @@ _SCANNED_NODES = 50
 # Starts whose whole cost is compared: the best few, if they give rows of like numbers.
 _STARTS_MAX = 4
 _ALIKE = 10.0
-# A pattern that makes fewer rows is not worth a look at further starts.
-_COSTLY_ROWS = 10_000
+# With more starts, those with long scans are not looked at.
+_COMPARED_MAX = 32
 
 # A lookup that is expected to find at most so many is like one by a unique key.
 _SINGLE_ROWS = 1.5
@@ -410,7 +410,7 @@ class PatternSolver:
         """The edge to follow next from a bound node to a new one."""
         if not self.order:
             edges = self._free_edges()
-            if not any(edge is cheapest for edge in edges):
+            if len(edges) == 1 or not any(edge is cheapest for edge in edges):
                 return cheapest
             predicates = self.graph.predicates
             bound = frozenset(self.bound)
@@ -619,13 +619,21 @@ class PatternSolver:
         if any(path.seek and path.rows <= _SINGLE_ROWS for path in starts):
             # A scan of nothing may grow long while the statement writes, and a lookup does not.
             starts = [path for path in starts if path.seek or path.rows >= 1]
-        best = sorted(starts, key=self._rows_of)[:_STARTS_MAX]
+        best = (ranked := sorted(starts, key=self._rows_of))[:_STARTS_MAX]
         few = [path for path in best if self._rows_of(path) <= _ALIKE * self._rows_of(best[0])]
-        if len(few) < len(starts) and self.graph.edges and self._cost_from(best[0]) > _COSTLY_ROWS:
-            # A long scan pays if its predicates leave few rows to go on from.
-            narrowest = min(starts, key=self._kept)
-            few += [narrowest] if self._kept(narrowest) < _ALIKE * best[0].rows else []
+        # A long scan pays if its predicates leave few rows to go on from.
+        tested = [path for path in ranked[len(few) :] if self._is_tested(path.variable)]
+        if tested and self.graph.edges and len(starts) <= _COMPARED_MAX:
+            narrowest = min(tested, key=self._kept)
+            is_narrow = self._kept(narrowest) * _ALIKE < narrowest.rows
+            if is_narrow and narrowest.rows * _CLEARLY < self._cost_from(best[0]):
+                few.append(narrowest)
         return min(few, key=self._cost_from) if len(few) > 1 else next(iter(few), None)
+
+    def _is_tested(self, name: str) -> bool:
+        """Whether a predicate asks more of a variable alone than labels."""
+        own = (each.expression for each in self.graph.predicates if each.variables == {name})
+        return not all(isinstance(test, HasLabels) for test in own)
 
     def _rows_of(self, start: AccessPath) -> float:
         """The rows that a start makes for each row so far, by a hash join if it has keys."""

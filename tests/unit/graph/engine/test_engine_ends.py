@@ -140,7 +140,7 @@ def test_many_rows_and_nulls_at_the_beginning() -> None:
 def test_few_walks_are_walked(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.undo()
     graph = _new("UNWIND range(0, 39) AS i CREATE (:P {id: i})")
-    text = "MATCH (a:P) WITH a MATCH (a)-->()-->()-->(b) RETURN DISTINCT b"
+    text = "MATCH (a:P) WITH a SKIP 0 MATCH (a)-->()-->()-->(b) RETURN DISTINCT b"
     for modulus, expected in ((20, False), (1, True)):
         graph.run("MATCH (a:P), (b:P) WHERE (a.id + b.id) % $m = 0 CREATE (a)-[:K]->(b)", m=modulus)
         graph.engine = Engine()

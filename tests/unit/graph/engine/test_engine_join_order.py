@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
+from rayft.graph.cypher.plan.walk import chain_of
+
 _SCRIPT = (
     "CREATE INDEX FOR (n:Country) ON (n.name)",
     "CREATE INDEX FOR (n:Person) ON (n.id)",
@@ -81,7 +83,7 @@ def test_estimates_follow_the_graph(graph: Graph) -> None:
         )
         for text in ("(a:City {id: 1})<-[:LIVES_IN]-(b)", "(a:Person {id: 1})-[:LIVES_IN]->(b)")
     }
-    assert list(estimates.values()) == [pytest.approx(60, rel=0.1), pytest.approx(1, rel=0.1)]
+    assert list(estimates.values()) == [pytest.approx(15, rel=0.1), pytest.approx(1, rel=0.1)]
 
 
 def test_only_relationships_of_one_clause_differ(graph: Graph) -> None:
@@ -112,3 +114,18 @@ def test_relationships_between_runs_of_equal_nodes() -> None:
         listed = graph.run(f"MATCH (a:N){arrow}(b:N) RETURN a.i, b.i, id(r)")
         assert len(found) == counted
         assert sorted(found) == sorted(listed)
+
+
+def test_a_plan_does_not_outlive_the_growth_of_a_label():
+    graph = Graph(
+        "UNWIND range(1, 4000) AS i CREATE (:Old {i: i})-[:R]->()",
+        "MATCH (o:Old)-->(f) WHERE o.i <= 20 SET f:Few",
+    )
+
+    def scanned():
+        shape = graph.engine.prepare("MATCH (n:New)-[:R]->(f:Few) RETURN n, f").shape
+        return chain_of(shape.executable(graph.root).plan)[1].label
+
+    assert scanned() == "New"
+    graph.run("MATCH (o:Old) SET o:New")
+    assert scanned() == "Few"

@@ -8,7 +8,7 @@ from random import Random
 from typing import Any
 
 import pytest
-from engine_support import NOW
+from engine_support import NOW, Graph
 
 from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.engine import Engine, Transaction
@@ -91,3 +91,11 @@ def test_literals_are_shown_as_written() -> None:
 def test_a_failed_profile_leaves_its_operators_at_rest() -> None:
     with pytest.raises(GraphError, match="zero"):
         plan_of("PROFILE MATCH (n:N) RETURN 1 / (n.i - 5)")
+
+
+def test_an_operator_that_never_ran_says_so():
+    result = Graph("CREATE (:A)").result("PROFILE MATCH (b:B) OPTIONAL MATCH (b)-->(c) RETURN c")
+    result.rows()
+    lines = result.plan["args"]["string-representation"].splitlines()
+    idle = [line.split("+")[1].split()[0] for line in lines if "never ran" in line]
+    assert idle == ["Expand(All)", "Argument"]

@@ -126,7 +126,7 @@ STATEMENTS = {
         "MATCH (m) OPTIONAL MATCH (m)--(t) RETURN m ORDER BY m SKIP 2 LIMIT 9223372036854775807",
     ],
     "ends": [
-        f"{CHAIN} WITH t, @ AS u RETURN count(DISTINCT u)",
+        f"{CHAIN} WITH t, @ AS u RETURN count(DISTINCT u), max(t.i)",
         f"{CHAIN} WITH t, @ AS u, max(t.i) AS c RETURN count(*)",
         "MATCH (:M)-[*]->(t) WITH t, @ AS u RETURN count(DISTINCT u)",
     ],

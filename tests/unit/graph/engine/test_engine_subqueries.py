@@ -404,7 +404,7 @@ def test_a_limit_for_each_row_is_not_enumerated() -> None:
             "MATCH (n:N) WITH count(n) AS c, x CREATE (:N {v: c})",
             ("SubqueryForeach", "sees x; row by row"),
         ),
-        ("MATCH (n:N {v: x}) RETURN n", ("Apply", "sees x")),
+        ("MATCH (n:N {v: x}) RETURN n LIMIT 1", ("Apply", "sees x")),
     ],
 )
 def test_a_plan_says_how_a_subquery_runs(inner: str, shown: tuple[str, str]) -> None:
