@@ -150,12 +150,16 @@ def test_a_question_in_other_words(plain: str, other: str) -> None:
 
 
 @pytest.mark.parametrize("listed", ["[r IN s | r.at]", "[n IN nodes(p) | n.age]"])
-@pytest.mark.parametrize("path", ["(:P {id: 3})-[s:K*0..3]->()", "()-[s:K*..2]->()-->(:P {id: 3})"])
+@pytest.mark.parametrize(
+    "path", ["(a:P {id: 3})-[s:K*0..3]->(b)", "(a)-[s:K*..2]->()-->(b:P {id: 3})"]
+)
 def test_only_a_condition_on_all_pairs_prunes_a_path(listed: str, path: str) -> None:
     for places in ("0, size(@) - 2", "1, size(@) - 2", "0, size(@) - 3", "0, length(p) - 2"):
         for pair in ("@[i] < @[i + 1]", "@[i - 1] < @[i]", "@[i] < @[i + 1] + 9 * i"):
             test = f"all(i IN range({places}) WHERE {pair})".replace("@", listed)
             late, early = (
-                f"MATCH p = {path} {w} WHERE {test} RETURN count(*)" for w in ("WITH * SKIP 0", "")
+                f"MATCH p = {path} {w} WHERE {test} RETURN DISTINCT a.id, b.id"
+                for w in ("WITH * SKIP 0", "")
             )
-            assert _database().measure(early, {}, inf)[1] == _database().measure(late, {}, inf)[1]
+            found, expected = (_database().measure(text, {}, inf)[1] for text in (early, late))
+            assert sorted(found) == sorted(expected), early

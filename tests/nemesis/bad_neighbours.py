@@ -326,7 +326,7 @@ class Neighbours:
 
     def order_by(self) -> str:
         ordered = "MATCH (p:Person) WITH p.name + '!' AS name, p.id AS id ORDER BY name DESC, id"
-        return self._at_once([f"{ordered} RETURN size(collect(id))"] * 8)
+        return self._at_once([f"{ordered} RETURN size(collect(id)[0..])"] * 8)
 
     def collect(self) -> str:
         collected = "MATCH (p:Person) WITH collect({name: p.name + '!', id: p.id}) AS all"
@@ -358,7 +358,7 @@ class Neighbours:
         texts = [
             "MATCH (a:Person), (b:Person), (c:Person) WHERE a.id + b.id + c.id < 0 RETURN count(*)",
             "MATCH p = (:Dense)-[*]->() RETURN sum(length(p))",
-            "MATCH p = (:Dense)-[*]->() RETURN size(collect(p))",
+            "MATCH p = (:Dense)-[*]->() RETURN size(collect(p)[0..])",
             "MATCH (a:Person), (b:Person) RETURN count(DISTINCT a.name + b.name)",
         ]
         return self._at_once(texts * 5, self._sizes.endless_seconds)

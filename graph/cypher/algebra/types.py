@@ -137,8 +137,9 @@ def _of_call(name: str, given: list[str | None]) -> str | None:
 
 
 def _of_iteration(value: Any, types: Types) -> str | None:
-    if isinstance(value, s.PatternCount):
-        return ANY if is_total_match(value.patterns, value.where, types) else None
+    if isinstance(value, s.PatternCount):  # a product of patterns shows in a notification
+        is_one = len(value.patterns) == 1
+        return ANY if is_one and is_total_match(value.patterns, value.where, types) else None
     if isinstance(value, s.PatternComprehension):
         inside = {**pattern_types((value.pattern,)), **types}
         is_total = is_total_match((value.pattern,), value.predicate, types)

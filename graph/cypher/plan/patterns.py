@@ -94,7 +94,7 @@ class VariableExpand(Plan):
     it matter from which input row a node is reached. ``length``: a column for the number of
     relationships, of which only the least for a row and a node matters. ``longest``: a value
     that a filter above wants the length to be less than (if true: or equal to). ``pair_test``:
-    what a filter above wants of each ``EDGE`` and the ``PREVIOUS`` one.
+    what each ``EDGE`` and the ``PREVIOUS`` one must satisfy.
     """
 
     input: Plan

@@ -78,7 +78,7 @@ def _matter(plan: p.Plan, name: str, matter: bool) -> bool:
 
 def _fits(plan: p.VariableExpand) -> bool:
     """Whether a search can find the ends, and is likely to do less than the enumeration."""
-    if plan.relationship is not None or plan.mode is PathMode.ACYCLIC:
+    if plan.relationship is not None or plan.pair_test or plan.mode is PathMode.ACYCLIC:
         return False
     if p.WALKED in free_variables(plan.test) or (plan.into and plan.mode is PathMode.WALK):
         return False

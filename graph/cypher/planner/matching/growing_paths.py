@@ -4,7 +4,7 @@
 fails. So each new step is tested with the one before it. The list may hold the relationships or the
 nodes of the path, or a value of each. ``allReduce`` is tested on the path so far in the same way.
 
-The predicate stays, and has the last word.
+The predicate stays unless those tests say all of it, as they do for the pairs of one repeated step.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
             own |= lists
         elif edge.variable in edges:
             paths.append(lists)
-    for each in (predicate.expression for predicate in graph.predicates):
+    for each in [predicate.expression for predicate in graph.predicates]:
         tests = [test for lists in paths for test in _pair_tests(each, lists)]
         for test in tests or (_prefix_tests(each, own) if edge.left in bound else ()):
             names = free_variables(test)
@@ -53,6 +53,8 @@ def prune_while_growing(graph: PatternGraph, edge: Edge, bound: set[str]) -> Non
                 edge.pair_test = all_of([*conjuncts(edge.pair_test), test])
             elif of_nodes and not of_relationships:
                 edge.test = all_of([*conjuncts(edge.test), test])
+            if bool(of_nodes) != bool(of_relationships) and _pair_tests(each, own):
+                graph.discard([each])
 
 
 def _call(function: str, name: str) -> s.Expression:
