@@ -32,6 +32,7 @@ from rayft.graph.values.number_vectors import (
 
 __all__ = [
     "DEFAULT_READING",
+    "ESCAPABLE_SEMICOLON",
     "JSON",
     "MONTH_NAMES",
     "PAIRS",
@@ -103,6 +104,8 @@ class Reading:
 
 
 DEFAULT_READING: Final = Reading()
+# As an array delimiter: a semicolon without a backslash before it. Other backslashes are text.
+ESCAPABLE_SEMICOLON: Final = "\\;"
 
 _INTEGER: Final = re.compile(r"[+-]?\d+")
 _WHOLE: Final = re.compile(r"([+-]?\d+)[.,]0+")
@@ -335,6 +338,8 @@ def split_list(text: str, delimiter: str, escaped: bool) -> list[str]:
     """Split a cell into a list's members. With ``escaped``, a backslash protects a delimiter."""
     if not text:
         return []
+    if delimiter == ESCAPABLE_SEMICOLON:
+        return [part.replace(delimiter, ";") for part in re.split(r"(?<!\\);", text)]
     if not escaped:
         return text.split(delimiter)
     parts = [""]

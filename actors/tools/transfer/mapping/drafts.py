@@ -37,7 +37,8 @@ class Draft:
 
     @property
     def labels(self) -> tuple[str, ...]:
-        if self.named.names or self.profile.with_role("LABEL") or self.profile.with_role("ID"):
+        may_lack_labels = self.profile.with_role("ID") and not self.profile.is_gremlin
+        if self.named.names or self.profile.with_role("LABEL") or may_lack_labels:
             return self.named.names
         return (names.label_of(self.subject),)
 

@@ -20,6 +20,10 @@ from rayft.actors.tools.transfer.mapping.mapped_table import ends_in_footer
 from rayft.actors.tools.transfer.mapping.options import NODES, NamedTable, Options, column_in
 from rayft.actors.tools.transfer.tables.csv_blocks import Block, joined, take_records
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column, parse_header
+from rayft.actors.tools.transfer.tables.gremlin_headers import (
+    is_gremlin_header,
+    parse_gremlin_header,
+)
 from rayft.actors.tools.transfer.tables.type_guess import NULL_MARKS, Guessed, TypeGuess
 from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values.vector import IntArray
@@ -54,6 +58,7 @@ class Profile:
         self._shares: dict[tuple[str, ...], float] = {}
         self._is_read = False
         self._options = options
+        self.is_gremlin = _is_gremlin(named, options)
         header = _header(named, options)
         self.is_neo4j = any(column.role not in ("", "IGNORE") for column in header) or (
             named.kind == NODES and table.is_text and any(column.declared for column in header)
@@ -71,7 +76,9 @@ class Profile:
                 and options.id_type not in ("", "string")
             ):
                 kind = "long"
-            trimmed = table.is_text and (options.trim_strings or not self.is_neo4j)
+            trimmed = table.is_text and (
+                options.trim_strings or self.is_gremlin or not self.is_neo4j
+            )
             stored = "" if table.is_numbered and name in table.primary_key else column.name
             members = options.trim_strings and column.is_list
             self.columns[name] = replace(
@@ -294,6 +301,13 @@ def _comparable(cell: Any, nulls: frozenset[str]) -> str | None:
     return None if cell is None else id_text(cell)
 
 
+def _is_gremlin(named: NamedTable, options: Options) -> bool:
+    """Whether a table is read as Neptune would. Flags that describe it make it a plain one."""
+    flags = (*options.id, *options.start, *options.end, *options.reference)
+    is_described = named.names or any("~" in text for text in flags)
+    return named.table.is_text and not is_described and is_gremlin_header(named.table.raw_header)
+
+
 def _header(named: NamedTable, options: Options) -> list[Column]:
     table = named.table
     if table.is_declared:
@@ -301,6 +315,10 @@ def _header(named: NamedTable, options: Options) -> list[Column]:
     renamed = {column_in(table, text.partition("=")[0]) for text in options.column}
     cells = zip(table.raw_header, table.header, strict=True)
     header = [None if name in renamed else cell for cell, name in cells]
+    if _is_gremlin(named, options):
+        kept = zip(table.raw_header, header, strict=True)  # ~from tells edges from vertices
+        header = [raw if (raw or "").strip() == "~from" else cell for raw, cell in kept]
+        return parse_gremlin_header(header, table.origin, options.reading)
     columns = parse_header(header, table.origin, options.reading, exact=not table.is_typed_in)
     if any(column.role not in ("", "IGNORE") for column in columns):
         return columns

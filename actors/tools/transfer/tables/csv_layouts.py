@@ -18,7 +18,7 @@ Cells = list[str | None]
 
 _SAMPLE: Final = 50
 _SEPARATOR: Final = re.compile(r'"?sep=(.)"?')
-_GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b")
+_GRAPH_COLUMN: Final = re.compile(r":(ID|LABEL|START_ID|END_ID|TYPE)\b|^\s*~(id|from)\s*$")
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +32,7 @@ class Layout:
 
     @property
     def has_graph_header(self) -> bool:
-        """Whether the header is one for ``neo4j-admin``, whose files are read as they are."""
+        """Whether the header is for ``neo4j-admin`` or Neptune, whose files are plain CSV."""
         return _names_graph(self.header)
 
 

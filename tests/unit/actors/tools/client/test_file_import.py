@@ -55,6 +55,62 @@ def test_a_mapping_of_the_command(servers: Servers, db: rayft.Database) -> None:
     assert size(db) == [5, 3]
 
 
+def test_the_command_refreshes(
+    servers: Servers, db: rayft.Database, capsys: pytest.CaptureFixture[str]
+) -> None:
+    db.import_files("club")
+    Path("club/players.csv").write_text("id,name,team_id\n7,Ada,1\n")
+    for flags, status, said in (
+        ("--max-removed 1", "2", "need --refresh"),
+        ("--refresh --append", "2", "takes no --append"),
+        ("--refresh", "1", "--max-removed 0.7"),
+        ("--refresh --dry-run", "1", "would be refused"),
+        ("--refresh --dry-run --max-removed 0.7", "0", "dry run"),
+        ("--refresh --max-removed 0.7", "0", "(:Player): 0 added, 0 changed, 2 removed"),
+    ):
+        assert size(db) == [5, 3]
+        with pytest.raises(SystemExit, match=status):
+            main(["import", "club", *flags.split(), "-a", servers.address()])
+        assert said in "".join(capsys.readouterr())
+    assert size(db) == [3, 1]
+
+
+@pytest.mark.parametrize("by_mapping", [False, True])
+def test_files_of_neptune(servers: Servers, db: rayft.Database, by_mapping: bool) -> None:
+    Path("v.csv").write_text(
+        "~id, ~label,id:Int(single),open:Bool,since:Date,tags:String(set)[],a\\:b\n"
+        "1, airport;hub,7,true,2020-10-31,x\\;y;c:\\d,007\n"
+        "2,airport,,,2020-10-31T08:30:00Z,,\n"
+    )
+    Path("towns.csv").write_text("~id\n3\n")
+    edges = "~id,~from,~to,~label,dist:int\n8,1,2,route,{}\n9,3,1,contains,\n"
+    Path("e.csv").write_text(edges.format(5))
+    paths, options = ["v.csv", "towns.csv", "e.csv"], {}
+    if by_mapping:
+        with pytest.raises(SystemExit, match="0"):
+            main(["import", *paths, "--save-mapping", "air.yaml", "-a", servers.address()])
+        options = {"mapping": "air.yaml"}
+    db.import_files(*paths, **options)
+    found = db.query(
+        "MATCH (:Town)-[:contains]->(a:airport:hub)-[r:route]->(b:airport) "
+        "RETURN a {.*, since: a.since.day}, properties(r), b.since.minute"
+    )
+    hub = {"~id": "1", "id": 7, "open": True, "since": 31, "tags": ["x;y", "c:\\d"], "a:b": "007"}
+    assert found.single().values() == [hub, {"~id": "8", "dist": 5}, 30]
+    Path("e.csv").write_text(edges.format(6))
+    done = db.refresh_files(*paths, **options)
+    assert (done.added, done.changed, done.removed, done.unchanged) == (0, 1, 0, 4)
+    Path("e.csv").write_text(edges.format(6).replace("8", "80"))
+    assert db.refresh_files(*paths, column="e.~id=:IGNORE").unchanged == 5
+
+
+def test_flags_still_describe_a_file_of_neptune(db: rayft.Database) -> None:
+    Path("v.csv").write_text("~id,~label\n1,airport\n")
+    db.import_files(nodes={"Place": "v.csv"}, id="~id")
+    found = db.query("MATCH (n) RETURN labels(n), properties(n)").single().values()
+    assert found == [["Place"], {"~id": 1, "~label": "airport"}]
+
+
 def test_an_open_question_names_the_arguments_that_answer_it(db: rayft.Database) -> None:
     Path("days.csv").write_text("id,day\n1,01/02/2024\n2,03/04/2024\n")
     with pytest.raises(rayft.FrameError, match="add dates='dmy'"):
