@@ -39,6 +39,7 @@ if TYPE_CHECKING:
         ResultError,
         Schema,
         Transaction,
+        WriteSummary,
         connect,
     )
     from rayft.actors.tools.client.public_names import open as open
@@ -66,6 +67,7 @@ __all__ = [
     "ResultError",
     "Schema",
     "Transaction",
+    "WriteSummary",
     "connect",
 ]
 

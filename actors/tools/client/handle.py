@@ -44,6 +44,7 @@ from rayft.actors.tools.client.bolt_connection import Endpoint
 from rayft.actors.tools.client.bulk.batch_writer import write_frame
 from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.actors.tools.client.bulk.progress import with_progress
+from rayft.actors.tools.client.bulk.write_summary import WriteSummary
 from rayft.actors.tools.client.cdc import Changes
 from rayft.actors.tools.client.connection_pool import ConnectionPool
 from rayft.actors.tools.client.discovery import Place, secret_endpoint
@@ -333,7 +334,7 @@ class Database(GraphMethods, RefreshMethods, ServerMethods):
         *,
         concurrency: int | None = None,
         **more: Any,
-    ) -> None:
+    ) -> WriteSummary:
         """Run a statement for each row of a frame or of a Dataset of Ray Data, exactly once.
 
         The statement finds the row as a map in ``row``::
@@ -349,15 +350,16 @@ class Database(GraphMethods, RefreshMethods, ServerMethods):
             parameters: as for ``query``.
             concurrency: the greatest number of a Dataset's write tasks at a time.
 
-        If it raises, a part may have been written.
+        If the statement reads a column that the rows lack, a ``UserWarning`` comes before the first
+        write. For a Dataset whose columns are not known yet, that warning is logged afterwards, as
+        the server's warnings are. If the method raises, a part may have been written.
         """
         values = {**(parameters or {}), **more}
         if not hasattr(dataset, "write_datasink"):
-            write_frame(self._runner, Frame.of(dataset), statement, values)
-            return
+            return write_frame(self._runner, Frame.of(dataset), statement, values)
         from rayft.actors.tools.client.ray_datasets import write_dataset
 
-        write_dataset(self, dataset, statement, values, concurrency)
+        return write_dataset(self, dataset, statement, values, concurrency)
 
     def import_nodes(
         self,
@@ -755,10 +757,10 @@ class Database(GraphMethods, RefreshMethods, ServerMethods):
         *,
         concurrency: int | None = None,
         **more: Any,
-    ) -> None:
+    ) -> WriteSummary:
         """Write a frame or a Dataset as ``write`` does, without blocking the event loop."""
         values = {**(parameters or {}), **more}
-        await self._aside.aside(
+        return await self._aside.aside(
             lambda: self.write(dataset, statement, values, concurrency=concurrency)
         )
 

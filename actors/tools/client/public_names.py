@@ -11,6 +11,7 @@ from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.branch import Branch
 from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
+from rayft.actors.tools.client.bulk.write_summary import WriteSummary
 from rayft.actors.tools.client.connecting import connect, open
 from rayft.actors.tools.client.errors import (
     MergeConflictError,
@@ -49,6 +50,7 @@ __all__ = [
     "ResultError",
     "Schema",
     "Transaction",
+    "WriteSummary",
     "connect",
     "open",
 ]

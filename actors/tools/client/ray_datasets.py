@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bulk.batch_writer import row_batches
+from rayft.actors.tools.client.bulk.write_summary import WriteSummary, WriteTally
 from rayft.actors.tools.client.query_runner import Options, QueryRunner, Session
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import Frame
@@ -204,13 +205,16 @@ SET rayft.batches = $rayft_batch + 1
 WITH rayft UNWIND $rayft_rows AS row
 WITH row
 """
+# What that statement counts for its own node: in a task's first batch, and in the others.
+_FIRST_COUNTS = {"nodes-created": 1, "labels-added": 1, "properties-set": 4}
+_LATER_COUNTS = {"properties-set": 1}
 _DONE = """
 MATCH (rayft:RayftWrite {write: $write, task: $task}) RETURN rayft.batches
 """
 _FORGET = "MATCH (rayft:RayftWrite {write: $write}) DELETE rayft"
 
 
-class StatementDatasink(Datasink[None]):
+class StatementDatasink(Datasink[WriteTally]):
     """A sink of Ray Data that runs a statement for each row, with the row bound to ``row``."""
 
     def __init__(self, database: Database, text: str, parameters: Mapping[str, Any]) -> None:
@@ -218,18 +222,20 @@ class StatementDatasink(Datasink[None]):
         self._text = _BATCH + text
         self._parameters = dict(parameters)
         self._name = secrets.token_hex(8)
+        self.tally = WriteTally()  # of all tasks, once they are done
 
     def get_name(self) -> str:
         """The name of this sink in Ray's progress bars."""
         return "Rayft"
 
-    def write(self, blocks: Iterable[Any], ctx: Any) -> None:
+    def write(self, blocks: Iterable[Any], ctx: Any) -> WriteTally:
         """Write one task's blocks, skipping the batches that an earlier attempt has committed."""
-        task = int(ctx.task_idx)
+        task, tally = int(ctx.task_idx), WriteTally()
         records = self._database.query(_DONE, write=self._name, task=task).all()
         done = records[0][0] if records else 0
         for number, rows in enumerate(_batches(blocks)):
             if number < done:
+                tally.add(rows, {})
                 continue
             values = {
                 **self._parameters,
@@ -239,10 +245,16 @@ class StatementDatasink(Datasink[None]):
                 "rayft_rows": rows,
             }
             name = f"{self._name}/{task}/{number}"
-            self._database.query(self._text, values, transaction_id=name).consume()
+            answer = self._database.query(self._text, values, transaction_id=name).consume()
+            tally.add(rows, answer)
+            if answer.get("stats", {}).get("properties-set"):
+                tally.counts.subtract(_LATER_COUNTS if number else _FIRST_COUNTS)
+        return tally
 
     def on_write_complete(self, write_result: Any) -> None:
-        """Delete the nodes that record the tasks' progress, now that all tasks are done."""
+        """Add up the tasks' counts, and delete the nodes that record their progress."""
+        for tally in write_result.write_returns:
+            self.tally.include(tally)
         self._forget()
 
     def on_write_failed(self, error: Exception) -> None:
@@ -259,15 +271,18 @@ def write_dataset(
     text: str,
     parameters: Mapping[str, Any],
     concurrency: int | None,
-) -> None:
+) -> WriteSummary:
     """Write a Dataset for ``Database.write``, and unwrap our errors from Ray's."""
     sink = StatementDatasink(database, text, parameters)
+    if columns := dataset.columns(fetch_if_missing=False):  # fetching would run its tasks twice
+        sink.tally.check_columns(text, columns)
     try:
         dataset.write_datasink(sink, concurrency=concurrency)
     except ray.exceptions.RayTaskError as error:
         if isinstance(error.cause, RayftError):  # without the way that it took through Ray
             raise error.cause from None
         raise
+    return sink.tally.finish(text)
 
 
 def _batches(blocks: Iterable[Any]) -> Iterator[list[dict[str, Any]]]:

@@ -11,6 +11,7 @@ from neo4j.exceptions import Neo4jError
 
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bulk.progress import notebook_progress
+from rayft.actors.tools.client.bulk.write_summary import WriteSummary, WriteTally
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.handle_result import Result
 from rayft.actors.tools.client.interruption import WORK
@@ -68,6 +69,12 @@ class BatchWriter:
         return _repeated(
             lambda: [row.values() for row in self._runner.run(text, parameters, options)]
         )
+
+    def write(self, text: str, parameters: dict[str, Any]) -> dict[str, Any]:
+        """Run a write that takes effect once, and return its summary. Raises as ``run`` does."""
+        options = Options(transaction_id=self._runner.new_name())
+        self._begin(is_batch=True)
+        return _repeated(lambda: self._runner.run(text, parameters, options).consume())
 
     def run_once(self, text: str) -> None:
         """Run a statement that commits as it goes, and so is never sent again."""
@@ -128,22 +135,25 @@ def _repeated(attempt: Callable[[], T]) -> T:
 
 def write_frame(
     runner: QueryRunner, frame: Frame, statement: str, parameters: Mapping[str, Any]
-) -> None:
+) -> WriteSummary:
     """Run a statement for a frame's rows. An error gets a note on how many were written."""
-    writer, done = BatchWriter(runner), 0
+    writer, tally = BatchWriter(runner), WriteTally()
+    if frame.row_count:
+        tally.check_columns(statement, frame.readers)
     try:
         with notebook_progress(frame.row_count) as progress:
             for rows in row_batches(frame):
                 try:
                     values = {**parameters, "rayft_rows": rows}
-                    writer.run(_EACH_ROW + statement, values, runner.new_name())
+                    tally.add(rows, writer.write(_EACH_ROW + statement, values))
                 except Refusal as refusal:
                     raise refusal.error from None
-                done += len(rows)
                 progress(len(rows))
     except BaseException as error:
+        done = tally.counts["rows"]
         error.add_note(f"The first {done:,} of {frame.row_count:,} rows were written before that.")
         raise
+    return tally.finish(statement)
 
 
 def row_batches(frame: Frame) -> Iterator[list[dict[str, Any]]]:

@@ -15,7 +15,7 @@ from typing import Any, Final
 from rayft.actors.tools.client.display.notebook import CellOutput, notebook_cell
 from rayft.actors.tools.client.display.summaries import note_html, note_line
 
-__all__ = ["is_below_cell", "warn_of"]
+__all__ = ["is_below_cell", "is_warning", "warn_of"]
 
 _REMEMBERED_MAX: Final = 1_000
 
@@ -28,7 +28,7 @@ def warn_of(summary: Mapping[str, Any], caller: FrameType | None) -> None:
     cell = notebook_cell()
     for note in summary["notifications"]:
         line = note_line(note)
-        if (cell, line) in _told or (cell is not None and not _is_warning(note)):
+        if (cell, line) in _told or (cell is not None and not is_warning(note)):
             continue
         if len(_told) >= _REMEMBERED_MAX:
             _told.clear()
@@ -36,7 +36,7 @@ def warn_of(summary: Mapping[str, Any], caller: FrameType | None) -> None:
         if cell is not None:
             CellOutput().show(line, note_html(line))
         else:
-            level = logging.WARNING if _is_warning(note) else logging.INFO
+            level = logging.WARNING if is_warning(note) else logging.INFO
             _log.log(level, "%sRayft %s", _place(caller), line)
 
 
@@ -46,7 +46,7 @@ def is_below_cell(line: str) -> bool:
     return cell is not None and (cell, line) in _told
 
 
-def _is_warning(note: Mapping[str, Any]) -> bool:
+def is_warning(note: Mapping[str, Any]) -> bool:
     """Whether the result may not be what was meant. Older syntax still does what it says."""
     return note.get("severity") == "WARNING" and note.get("category") != "DEPRECATION"
 

@@ -135,11 +135,12 @@ def test_a_write_task_that_runs_again_doubles_nothing(
     with pytest.raises(ConnectionError):
         sink.write(cut_off(), SimpleNamespace(task_idx=3))
     assert db.query("MATCH (w:Written) RETURN count(w)").single()[0] == 25
-    for task in (3, 3, 4):
-        sink.write(blocks, SimpleNamespace(task_idx=task))
+    tallies = [sink.write(blocks, SimpleNamespace(task_idx=task)) for task in (3, 3, 4)]
     rows = db.query("MATCH (w:Written {by: 'Ada'}) RETURN w.x AS x, count(*) AS times ORDER BY x")
     assert [(row["x"], row["times"]) for row in rows] == [(x, 2) for x in range(50)]
-    sink.on_write_complete(None)
+    sink.on_write_complete(SimpleNamespace(write_returns=tallies[::2]))
+    assert sink.tally.finish(text) == rayft.WriteSummary(100, 75, 0, 0, 0, 150, 75)
+    assert "no column 'y'" in sink.tally.finish("CREATE ({x: row.y})").warnings[0]
     assert db.query("MATCH (w:RayftWrite) RETURN count(w)").single()[0] == 0
 
 

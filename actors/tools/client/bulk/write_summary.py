@@ -1,0 +1,83 @@
+"""What ``Database.write`` tells its caller: the counts of all batches, and warnings."""
+
+from __future__ import annotations
+
+import warnings
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, Final
+
+from rayft.actors.tools.client.display.warned import is_warning, warn_of
+
+__all__ = ["WriteSummary", "WriteTally"]
+
+_NOTIFICATIONS_MAX: Final = 100  # a warning may name values, and so differ in each batch
+
+
+@dataclass(frozen=True, slots=True)
+class WriteSummary:
+    """What ``write`` has done: the number of ``rows``, and the changes that they have made.
+
+    The changes of a batch are not counted if its answer was lost with a server, or with a task of
+    Ray. ``warnings`` has the server's, and one for each column that the rows lack.
+    """
+
+    rows: int = 0
+    nodes_created: int = 0
+    nodes_deleted: int = 0
+    relationships_created: int = 0
+    relationships_deleted: int = 0
+    properties_set: int = 0
+    labels_added: int = 0
+    labels_removed: int = 0
+    warnings: tuple[str, ...] = ()
+
+
+@dataclass
+class WriteTally:
+    """Adds up the answers to the batches of one statement."""
+
+    counts: Counter[str] = field(default_factory=Counter)  # "rows", and the counters of Bolt
+    notifications: dict[str, Mapping[str, Any]] = field(default_factory=dict)  # by their texts
+    columns: set[str] = field(default_factory=set)  # that the rows have had
+    lacking: list[str] | None = None  # the warnings about columns, once they were given
+
+    def add(self, rows: list[dict[str, Any]], answer: Mapping[str, Any]) -> None:
+        self.counts["rows"] += len(rows)
+        self.counts.update(answer.get("stats", {}))
+        self.columns.update(rows[0])
+        self._keep(answer.get("notifications", ()))
+
+    def include(self, other: WriteTally) -> None:
+        self.counts.update(other.counts)
+        self.columns |= other.columns
+        self._keep(other.notifications.values())
+
+    def _keep(self, notifications: Collection[Mapping[str, Any]]) -> None:
+        for note in notifications:
+            if len(self.notifications) < _NOTIFICATIONS_MAX and "RayftWrite" not in str(note):
+                self.notifications[note.get("description", "")] = note
+
+    def check_columns(self, statement: str, columns: Collection[str]) -> None:
+        """Warn before the first write, so that a filter which raises leaves the graph as it is."""
+        self.lacking = list(_lacking(statement, columns))
+        for text in self.lacking:
+            warnings.warn(text, stacklevel=4)
+
+    def finish(self, statement: str) -> WriteSummary:
+        """Show or log the warnings that are left, as those of a query, and return the summary."""
+        notes = list(self.notifications.values())
+        if self.lacking is None and self.counts["rows"]:
+            late = _lacking(statement, self.columns)
+            notes += [{"severity": "WARNING", "description": text} for text in late]
+        warn_of({"notifications": notes}, None)
+        texts = (*(self.lacking or ()), *(n["description"] for n in notes if is_warning(n)))
+        names = [one.name for one in fields(WriteSummary) if one.name != "warnings"]
+        return WriteSummary(**{n: self.counts[n.replace("_", "-")] for n in names}, warnings=texts)
+
+
+def _lacking(statement: str, columns: Collection[str]) -> Iterator[str]:
+    from rayft.actors.tools.client.bulk.row_columns import lacking_columns  # loads the parser
+
+    return lacking_columns(statement, columns)
