@@ -13,6 +13,7 @@ import rayft.graph
 from rayft.graph.cypher.codegen import ALWAYS, NEVER
 from rayft.graph.errors import ConnectedNodeError, ConstraintError, GraphError
 from rayft.graph.library.procedures.bulk_procedures import encode_column
+from rayft.graph.library.procedures.bulk_reads import decode_page
 from rayft.graph.privileges import privileges, restrictions_of
 from rayft.graph.restricted.view import RestrictedRoot, stored_root
 from rayft.graph.storage.reading.interface import GraphReads
@@ -300,6 +301,19 @@ def test_explain_shows_estimates_of_what_is_visible(large):
         for limits in (large.limits, limits_for(large, privileges("MATCH", labels=["Tenant"])))
     ]
     assert estimates == [9_000, 9]
+
+
+def test_a_refresh_reads_no_hidden_node(graph):
+    ids = {"ids": encode_column(Vector.from_values([2, 0]))}
+
+    def column(given, call):
+        prepared = graph.engine.prepare(f"CALL rayft.import.{call} YIELD page RETURN page")
+        ((page,),) = graph.transaction(limits=limits_for(graph, given)).run(prepared, ids).rows()
+        return decode_page(page)[0].to_list()
+
+    for given, name in ((ALL, "Cy"), (NO_SECRETS, None)):
+        assert column(given, "read(true, $ids, ['name'])") == [name, "Ann"]
+        assert (2 in column(given, "scan(true, 'Person', 0)")) == bool(name)
 
 
 def test_an_import_finds_no_hidden_node_by_its_key(graph):
