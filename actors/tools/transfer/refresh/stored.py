@@ -28,7 +28,8 @@ class Stored:
         self._database = database
         self._of_nodes = of_nodes
         self._indexes: dict[tuple[str, ...], RowIndex] = {}
-        pages, start = [], 0
+        pages = []
+        start: int | None = 0
         while start is not None:
             parameters = {"nodes": of_nodes, "name": name, "start": start}
             ((page, start),) = database.run(_SCAN, parameters)

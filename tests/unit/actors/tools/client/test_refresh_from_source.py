@@ -10,10 +10,12 @@ from pathlib import Path
 from typing import Any
 
 import pandas as pd
+import pyarrow as pa
 import pytest
 
 import rayft
 from rayft.actors.tools.client.bulk.batch_writer import BatchWriter
+from rayft.actors.tools.data_frames.frame import Frame
 from rayft.actors.tools.transfer.refresh import stored, writer
 from rayft.actors.tools.transfer.tables import table
 
@@ -260,3 +262,12 @@ def test_bad_files_change_nothing(db: rayft.Database) -> None:
     assert content(db) == before
     done = db.refresh_files("teams.csv", "players.csv", skip_missing_nodes=True, **options)
     assert (done.removed, done.skipped, done.detached) == (2, 1, 0)
+
+
+def test_the_blocks_of_a_dataset_keep_their_values() -> None:
+    blocks = [{"x": [1, 2]}, {}, {"x": [3], "y": ["a"]}, {"x": [4.0, None]}]
+    frame = Frame._of_blocks(map(pa.table, blocks))
+    whole = [{"x": x, "y": "a" if x == 3 else None} for x in (1, 2, 3, 4.0, None)]
+    for start in range(6):
+        for stop in range(start, 7):
+            assert repr(frame.rows(start, stop)) == repr(whole[start:stop])
