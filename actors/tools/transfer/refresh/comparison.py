@@ -29,9 +29,10 @@ from rayft.actors.tools.transfer.existing import SEVERAL, Existing
 from rayft.actors.tools.transfer.id_table import NOWHERE, IdTable
 from rayft.actors.tools.transfer.importer import distinct_nodes, not_found, with_ends
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
-from rayft.actors.tools.transfer.refresh.difference import NEW, Difference
+from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Rows
+from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import Matcher
-from rayft.actors.tools.transfer.refresh.stored import joined_ids
+from rayft.actors.tools.transfer.refresh.stored import joined_ids, read_pages
 from rayft.actors.tools.transfer.table_import import sources_of
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import IntArray
@@ -79,7 +80,7 @@ class Comparison:
             self._progress(len(batch) + len(batch.skipped))
             for row in batch.skipped:
                 self._difference.bad_rows.skip(row)
-            if len(batch) and batch.matching is not Matching.REMOVE:
+            if len(batch):
                 yield batch
 
     def _compare_nodes(self, batches: Iterable[Batch]) -> IntArray:
@@ -122,10 +123,7 @@ class Comparison:
             wanted, stored = having({label}.issubset), self._nodes.stored(label).ids
             gained[label] = without(wanted, stored)
             lost[label] = common(without(stored, wanted), kept)
-        relabelled = distinct(joined_ids([*gained.values(), *lost.values()]))
-        for labels, ids in nodes.items():
-            changes = self._nodes.changes[labels[0]]
-            changes.relabelled = joined_ids([changes.relabelled, ids[among(ids, relabelled)]])
+        self._count_changed(joined_ids([*gained.values(), *lost.values()]))
 
     def _compare_relationships(self, table: IdTable) -> None:
         between: dict[str, set[tuple[str, ...]]] = defaultdict(set)  # "" stands for any label
@@ -133,7 +131,10 @@ class Comparison:
             mapping = mapped.mapping
             types = [mapping.type] if mapping.type else []
             for batch in self._reported(with_ends(mapped.relationships(), table)):
-                self._relationships.add(self._with_all_ends(batch))
+                if batch.matching is not Matching.REMOVE:
+                    self._relationships.add(self._with_all_ends(batch))
+                if batch.own_end is not None:
+                    self._compare_foreign_keys(batch, batch.ends[batch.own_end])
                 types += chain(*batch.names) if mapping.type_column else ()
             for name in types:
                 between[name].add(tuple(end.label for end in mapping.ends))
@@ -166,6 +167,27 @@ class Comparison:
             self._difference.skipped += int(np.count_nonzero(is_kept & (ids < 0) & ~is_bad))
             is_kept &= ids >= 0
         return batch if is_kept.all() else replace(batch, keys=()).take(is_kept)
+
+    def _compare_foreign_keys(self, batch: Batch, nodes: IntArray) -> None:
+        """As in an import, a foreign key is a property if it finds no node, or is one already."""
+        dangles = (np.minimum(*batch.ends) < 0) | (batch.matching is Matching.REMOVE)
+        old = np.flatnonzero((nodes >= 0) & (nodes < NEW))
+        for name, values in batch.key_values.items():
+            differs = dangles & (nodes >= 0) & ~values.null_mask()
+            for some, (stored,) in read_pages(self._database, nodes[old], [name], of_nodes=True):
+                is_kept = ~stored.null_mask()
+                rows = old[some][is_kept]
+                differs[rows] = cell_hashes(stored.take(is_kept)) != cell_hashes(values.take(rows))
+            if len(ids := nodes[differs]):
+                cells, marks = {name: values.take(differs)}, {name: differs[differs]}
+                self._difference.foreign_keys.append(Rows((), ids, (), cells, marks))
+                self._count_changed(ids)
+
+    def _count_changed(self, ids: IntArray) -> None:
+        for label, changes in self._nodes.changes.items():
+            stored = self._nodes.stored(label)
+            own = ids[among(ids, stored.ids[stored.claimed])]
+            changes.also_changed = joined_ids([changes.also_changed, own])
 
     def _refuse(self, batch: Batch, keys: Keys, ids: IntArray, rows: IntArray) -> None:
         for row in rows.tolist():

@@ -47,12 +47,13 @@ class Changes:
     stored_count: int = 0  # in the graph, of those that the input stands for
     rows: list[Rows] = field(default_factory=list)
     removed: IntArray = field(default_factory=lambda: np.arange(0))
-    relabelled: IntArray = field(default_factory=lambda: np.arange(0))
+    # Nodes that get other labels, or another value of a foreign key.
+    also_changed: IntArray = field(default_factory=lambda: np.arange(0))
 
     def summary(self) -> RefreshSummary:
         added = sum(len(rows.added) for rows in self.rows)
         updated = [rows.ids[rows.changed] for rows in self.rows]
-        changed = len(distinct(joined_ids([self.relabelled, *updated])))
+        changed = len(distinct(joined_ids([self.also_changed, *updated])))
         return RefreshSummary(added, changed, len(self.removed), self.row_count - added - changed)
 
 
@@ -64,6 +65,7 @@ class Difference:
     types: dict[str, Changes] = field(default_factory=dict)
     gained_labels: dict[str, IntArray] = field(default_factory=dict)  # with the nodes that stay
     lost_labels: dict[str, IntArray] = field(default_factory=dict)
+    foreign_keys: list[Rows] = field(default_factory=list)  # that nodes keep as properties
     detached: int = 0
     skipped: int = 0
     bad_rows: Report = field(default_factory=Report)

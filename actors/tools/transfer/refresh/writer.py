@@ -7,6 +7,7 @@ change stream would see it: a refresh that was cut off finds a smaller differenc
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final
 from uuid import uuid4
@@ -58,6 +59,8 @@ class DifferenceWriter:
         return knows_ids
 
     def write_relationships(self) -> None:
+        for rows in self._difference.foreign_keys:
+            self._update(replace(rows, ids=self._in_graph(rows.ids)))
         for changes in self._difference.types.values():
             for rows in changes.rows:
                 self._update(rows)
@@ -75,11 +78,15 @@ class DifferenceWriter:
             self._write(_MERGE, rows=data)
 
     def _creations(self, rows: Rows, some: IntArray) -> WriteSet:
-        ends = [ids[some] for ids in rows.ends]
-        for ids in ends:
-            ids[ids >= NEW] = self._created[ids[ids >= NEW] - NEW]
+        ends = [self._in_graph(ids[some]) for ids in rows.ends]
         properties = {name: vector.take(some) for name, vector in rows.properties.items()}
         return Batch("", some, [rows.names], np.zeros_like(some), properties, ends=ends).write_set()
+
+    def _in_graph(self, nodes: IntArray) -> IntArray:
+        """The ids of nodes, with those that the new ones have got."""
+        ids = nodes.copy()
+        ids[nodes >= NEW] = self._created[nodes[nodes >= NEW] - NEW]
+        return ids
 
     def _for_each(self, statement: str, ids: IntArray) -> None:
         for start in range(0, len(ids), BLOCK_ROWS):

@@ -68,6 +68,7 @@ def numbered(count: int) -> list[dict[str, Any]]:
     return [{"id": number} for number in range(count)]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("key", [None, "k"])
 def test_random_days_end_as_a_first_import(
     db: rayft.Database, key: str | None, monkeypatch: pytest.MonkeyPatch
@@ -262,6 +263,16 @@ def test_bad_files_change_nothing(db: rayft.Database) -> None:
     assert content(db) == before
     done = db.refresh_files("teams.csv", "players.csv", skip_missing_nodes=True, **options)
     assert (done.removed, done.skipped, done.detached) == (2, 1, 0)
+
+
+def test_a_foreign_key_without_its_node_stays_a_current_property(db: rayft.Database) -> None:
+    options: dict[str, Any] = {"reference": "players.team_id=Team", "skip_missing_nodes": True}
+    files(**TEAMS, players="id,team_id 4,1 5,1 6,44 7,44 8,44")
+    db.refresh_files(".", **options)
+    files(players="id,team_id 4,1 5,55 6,44 7,2 8, 9,55")
+    assert counts(db.refresh_files(".", **options).labels["Player"]) == (1, 3, 0, 2)
+    found = rows(db, "MATCH (p:Player) RETURN p.id, p.team_id")
+    assert found == [[4, None], [5, 55], [6, 44], [7, 2], [8, None], [9, 55]]
 
 
 def test_the_blocks_of_a_dataset_keep_their_values() -> None:
