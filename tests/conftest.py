@@ -10,6 +10,7 @@ from __future__ import annotations
 import faulthandler
 import gc
 import os
+import resource
 import runpy
 import signal
 import sys
@@ -21,6 +22,11 @@ from hypothesis.internal.conjecture import providers
 
 os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 sys.dont_write_bytecode = False
+
+# macOS allows 256 open files, and the servers of past tests keep theirs until they are collected.
+_soft, _hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+if 0 <= _soft < 4096 <= _hard:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (4096, _hard))
 
 settings.register_profile("no deadline", deadline=None)
 settings.load_profile("no deadline")
