@@ -36,14 +36,11 @@ class CallNode(Compiled):
         vectors = [argument.operand(chunk, context) for argument in self.arguments]
         lent = context.budget.lent_bytes - lent
         place = self.varying
-        if place is not None and is_coded(texts := vectors[place]) and self._fixed(context):
+        if place is not None and is_coded(texts := vectors[place]):
             results = self._of_texts(texts, vectors, context)
         else:
             results = self._results(vectors, chunk.length, context)
         return without_operands(results, lent, context)
-
-    def _fixed(self, context: Context) -> bool:
-        return all(each.fixed(context) for each in self.arguments if each.constant)
 
     def _of_texts(self, texts: TextVector, vectors: list[Vector], context: Context) -> Vector:
         """The results for strings that come as codes; the other arguments are constants."""

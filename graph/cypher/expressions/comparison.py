@@ -131,9 +131,9 @@ class CompareNode(BinaryNode):
         left = self.left.operand(chunk, context)
         right = self.right.operand(chunk, context)
         operator = self.operator
-        if is_coded(left) and self.right.fixed(context):
+        if is_coded(left) and self.right.constant:
             return self._of_texts(operator, left, right, context)
-        if is_coded(right) and self.left.fixed(context):
+        if is_coded(right) and self.left.constant:
             return self._of_texts(_MIRRORED[operator], right, left, context)
         return compare_vectors(operator, left, right, chunk.length, context)
 
@@ -294,7 +294,7 @@ class StringPredicateNode(BinaryNode):
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         subject = self.left.operand(chunk, context)
         pattern = self.right.operand(chunk, context)
-        if not is_coded(subject) or not self.right.fixed(context):
+        if not is_coded(subject) or not self.right.constant:
             return self._tested(subject, pattern, chunk.length, context)
         pattern = pattern.slice(0, 1)
         if type(text := pattern.data[0]) is not str:

@@ -25,7 +25,7 @@ class RegexNode(BinaryNode):
 
     def evaluate(self, chunk: Chunk, context: Context) -> Vector:
         texts, patterns = self.left.operand(chunk, context), self.right.operand(chunk, context)
-        if not is_coded(texts) or not self.right.fixed(context):
+        if not is_coded(texts) or not self.right.constant:
             return self._matched(texts, patterns, chunk.length, context)
         pattern = patterns.slice(0, 1)
         return for_each_text(

@@ -177,7 +177,7 @@ class ExpandOperator(Operator):
         if self.names is None:
             yield chunk, ids, self.types
             return
-        if self.names.fixed(context):
+        if self.names.constant:
             yield chunk, ids, given_names(self.names.value(context)) or None
             return
         values = boxed(self.names.evaluate(chunk, context))

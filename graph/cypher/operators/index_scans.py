@@ -107,7 +107,7 @@ class _RowsOperator(Operator):
         context = execution.context
         columns = [
             [value.value(context)] * chunk.length
-            if value.fixed(context)
+            if value.constant
             else boxed(value.evaluate(chunk, context))
             for value in self.given
         ]
@@ -149,7 +149,7 @@ class IndexSeekOperator(_RowsOperator):
         context, members = execution.context, self.members
         root = context.root
         index = members.index(root)
-        fixed = all(value.fixed(context) for value in self.given)
+        fixed = all(value.constant for value in self.given)
         for chunk in growing(self.input.stream(execution), execution, FEW_ROWS):
             execution.budget.check()
             if _worth_paging(execution, index, chunk.length):

@@ -102,7 +102,7 @@ class NodeScanOperator(Operator):
     def _holders(self, execution: Execution) -> Iterator[IntArray] | None:
         """Nodes with the value that ``equal`` asks for, if the store can find them by it."""
         context = execution.context
-        if self.equal is None or not self.equal[1].fixed(context):
+        if self.equal is None or not self.equal[1].constant:
             return None
         value = self.equal[1].value(context)
         if type(value) is not int and type(value) is not str:

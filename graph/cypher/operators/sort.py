@@ -387,7 +387,7 @@ def row_counts(expression: Compiled | None, execution: Execution, clause: str) -
     if expression is None:
         return None
     context = execution.context
-    if execution.partition is None and expression.fixed(context):
+    if execution.partition is None and expression.constant:
         values = [expression.value(context)]
     else:
         chunk = one_row() if execution.partition is None else execution.argument

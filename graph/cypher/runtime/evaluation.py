@@ -292,13 +292,9 @@ class Compiled:
         """Evaluate the expression, but give a constant as a vector of length 1."""
         return self.evaluate(chunk, context)
 
-    def fixed(self, context: Context) -> bool:
-        """Whether ``value`` may be asked in this run."""
-        return self.constant
-
     def value(self, context: Context) -> Any:
-        """The one value of a constant; only if ``fixed``."""
-        assert self.fixed(context), "only a constant has a value without a row"
+        """The one value of a constant."""
+        assert self.constant, "only a constant has a value without a row"
         cached = context.cache.get(self)
         if cached is None:
             lent = context.budget.lent_bytes

@@ -195,7 +195,7 @@ class ShortestPathOperator(Operator):
         if self.count is None:
             return True
         # With one end, a selector also asks for the way round.
-        plain = all(self.bound) and steps.minimum <= 1 and self.count.fixed(execution.context)
+        plain = all(self.bound) and steps.minimum <= 1 and self.count.constant
         return plain and path_count(self.count, chunk, 0, execution) == 1
 
     def _together(
@@ -272,7 +272,7 @@ class ShortestPathOperator(Operator):
     def _constant(self, execution: Execution) -> float | None:
         """The weight of every step if it is one positive number: the fewest steps are lightest."""
         weight = self.steps.weight
-        if weight is None or self.steps.greedy or not weight.expression.fixed(execution.context):
+        if weight is None or self.steps.greedy or not weight.expression.constant:
             return None
         value = weight.expression.value(execution.context)
         return value if type(value) in (int, float) and value > 0 else None

@@ -63,7 +63,7 @@ class Steps:
 
     def bounded(self, execution: Execution) -> Steps:
         """The steps with ``longest`` as their maximum, if its value in this run is lower."""
-        if self.longest is None or not self.longest[0].fixed(execution.context):
+        if self.longest is None or not self.longest[0].constant:
             return self
         value = self.longest[0].value(execution.context)
         if type(value) is not int or (self.maximum is not None and self.maximum < value):
