@@ -22,6 +22,7 @@ import sys
 import threading
 import time
 from collections.abc import Callable
+from contextlib import nullcontext
 from dataclasses import replace
 from typing import Any
 
@@ -139,6 +140,8 @@ class Supervisor:
         self.renewal = False  # whether the whole command is to be started anew
         self.cut_off = False  # the same, because Ray's head is away and somebody here has died
         self._lock = threading.Lock()
+        # Further gateway processes start one at a time, or a server would wait behind them in Ray.
+        self._sibling_start = threading.Lock()
         self._unborn: list[Any] = []  # handles of children that are being started
         self._threads: list[threading.Thread] = []
         self.stopping = threading.Event()
@@ -512,8 +515,13 @@ class Supervisor:
         while not self.stopping.wait(wait) and plan.member.server_id not in self.verdicts:
             if self._search and not self._reaches_head(maker == self._new_server):
                 return
+            if plan.process and (plan.member.server_id, 0) not in self._gateways:
+                wait = BACKOFF_SECONDS[1]  # clients wait for the first process
+                continue
             try:
-                maker(plan)
+                with self._sibling_start if plan.process else nullcontext():
+                    if not self.stopping.is_set() and plan.member.server_id not in self.verdicts:
+                        maker(plan)
                 return
             except RayftError as error:
                 attempt += 1

@@ -24,10 +24,10 @@ def test_a_connection_to_another_server_is_listed_and_closed(cluster: Cluster) -
     ):
         transaction = victim.begin_transaction()
         transaction.run("CREATE (:Unfinished)").consume()
-        ((name, server, client),) = values(session, LISTED)
+        ((name, server, client),) = eventually(lambda: values(session, LISTED), "it is listed")
         assert server == cluster.address(2)
         shown = f"SHOW TRANSACTIONS YIELD connectionId, clientAddress WHERE connectionId = '{name}'"
-        assert values(session, shown) == [[name, client]]
+        assert eventually(lambda: values(session, shown), "it is shown") == [[name, client]]
         killed = session.run("CALL dbms.killConnections([$id, 'bolt-0'])", id=name).value("message")
         assert killed == ["Connection found", "No connection found with this id"]
         with pytest.raises(DriverError):

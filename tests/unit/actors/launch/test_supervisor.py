@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import chain, repeat
 from pathlib import Path
 from unittest.mock import MagicMock
@@ -82,6 +83,16 @@ def test_a_gateway_is_killed_after_ten_probes_in_a_row(watched, monkeypatch, sil
         assert not said
         supervisor._kill_stalled_gateways(100 * probe * PROBE_SECONDS)
     assert said == ["gateway 1 does not answer, and is ended"] and child.process.wait(60) < 0
+
+
+def test_a_further_process_starts_after_the_first_one(watched, monkeypatch) -> None:
+    supervisor, first, _, started = watched
+    states = iter([{}, {}, {(1, 0): first}])
+    monkeypatch.setattr(
+        supervisor.stopping, "wait", lambda _: setattr(supervisor, "_gateways", next(states))
+    )
+    supervisor._try_to_make(started.append, replace(first.plan, process=1), 0.0)
+    assert len(started) == 1 and supervisor._gateways
 
 
 def test_members_without_an_address_are_where_the_file_says(tmp_path: Path) -> None:
