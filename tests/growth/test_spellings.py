@@ -131,6 +131,11 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             "MATCH (:C)<-[:IN]-(a)-[:K]->(b)-[:K]->(:P {id: 7}) RETURN a.id, b.id",
             "MATCH (:C)<-[:IN]-(a)-[:K]->(b)-[:K]->(:P {name: 'p7'}) RETURN a.id, b.id",
         ),
+        (
+            "MATCH ()-[:K {at: 7}]->(b) WITH b SKIP 0 MATCH (b)-[:K]->()-[:K]->(a)-[:IN]->(:C)"
+            " RETURN a.id * b.id",
+            "MATCH (:C)<-[:IN]-(a)<-[:K]-()<-[:K]-(b)<-[:K {at: 7}]-() RETURN a.id * b.id",
+        ),
         *(
             (
                 f"MATCH {_RISING} WHERE q.at < r.at < s.at < t.at < u.at RETURN count(*)",

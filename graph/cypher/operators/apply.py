@@ -29,6 +29,8 @@ __all__ = ["KeepOrderOperator", "OptionalOperator", "RollUpOperator", "SemiApply
 
 # Rows that are held to be put in order. If a chunk gives more, fewer of its rows run at a time.
 _ORDERED_ROWS_MAX = 65_536
+# Unless a LIMIT may need few of them, so many times more are held while memory is plentiful.
+_ROOMY_FACTOR, _MEMORY_SHARE = 16, 16
 # Fewer rows are sooner passed over than an inner plan is begun anew.
 _RESTART_ROWS = 128
 
@@ -115,16 +117,19 @@ class KeepOrderOperator(Operator):
         if chunk.length == 1:
             return _inner(execution, self.inner, self.row, chunk)
         budget, held = execution.budget, []
-        used, rows = budget.used_bytes, 0
+        used, rows, is_full = budget.used_bytes, 0, False
         for found in _inner(execution.limited(0), self.inner, self.row, chunk):
             budget.check()
             budget.charge(chunk_bytes(found))
             held.append(found)
             rows += found.length
-            if rows > _ORDERED_ROWS_MAX:
+            is_tight = (
+                execution.soon or (budget.used_bytes - used) * _MEMORY_SHARE > budget.left_bytes
+            )
+            if is_full := rows > _ORDERED_ROWS_MAX * (1 if is_tight else _ROOMY_FACTOR):
                 break
         budget.release(budget.used_bytes - used)
-        if rows > _ORDERED_ROWS_MAX:
+        if is_full:
             return None
         if not held:
             return ()

@@ -109,6 +109,8 @@ def plan_projection(
         rows = max(clause.plan.rows * 0.5, 1.0)
         clause.plan = Distinct(clause.plan, tuple(names), rows=rows)
         visible = set(names)
+    if aggregates or projection.distinct:  # a hub no longer has more rows than any other node
+        context.reached = {n: way for n, way in context.reached.items() if n not in names}
     visible |= _recall(clause, visible, imported)
     _sort(clause, visible)
     _limit(clause, projection, writes=writes)

@@ -30,6 +30,8 @@ _VALUES_MAX, _LARGE_MAX = 255, 16
 # A property that a sample lacks is taken to have so many values.
 _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
+# Relationships are sampled in runs of so many ids: at most so many, of which so many should fit.
+_RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
 # A value is common if so many of a sample have it.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
@@ -107,8 +109,28 @@ class Sample:
 
     def _ends_of(self, way: Way) -> IntArray:
         if way not in self._reached:
-            self._reached[way] = self._ends(self._of(way[0]), *way[1:])
+            ends = self._ends(self._of(way[0]), *way[1:])
+            if way[0] is None and len(ends) < _ENDS_MIN and len(ids := self._relationships(way[1])):
+                # The sample of all nodes has missed the few that have such relationships.
+                sources, targets = self._root.relationship_ends(ids)
+                found = np.concatenate([targets if s == "out" else sources for s in _SIDES[way[2]]])
+                ends = found if len(found) > len(ends) else ends
+            self._reached[way] = ends
         return self._reached[way]
+
+    def _relationships(self, types: tuple[str, ...]) -> IntArray:
+        """Those of some types in short runs of ids all over the graph. A scan could take long."""
+        root, counts = self._root, counts_of(self._root)
+        count = sum(map(counts.type_count, types))
+        if count < max(_ENDS_MIN, counts.relationship_count // _RUNS):
+            return np.zeros(0, np.int64)
+        end = root.next_relationship_id
+        step = max(count // _RUNS_WANTED, end // _RUNS, _RUN_IDS)
+        ids = (np.arange(0, end, step)[:, None] + np.arange(_RUN_IDS)).ravel()
+        ids = ids[ids < end]
+        ids = ids[root.relationships_alive(ids)]
+        wanted = [root.type_names.ids.get(name, -1) for name in types]
+        return ids[np.isin(root.relationship_types(ids), wanted)]
 
     def _share_of_type(self, types: tuple[str, ...], direction: str, end: str) -> float:
         """The same for all relationships of types that few nodes have, from the label's side."""
@@ -138,52 +160,38 @@ class Sample:
 
     def few_values(self, entity: str, label: str | None, key: str) -> bool:
         """Whether the nodes of a label, or relationships of a type, share few values of a key."""
-        counts = self._value_counts(entity, label, key, _NODES_MAX)[0]
+        is_node, root = entity == "node", self._root
+        ids = self._of(label) if is_node else root.scan_relationships(label, 0, _NODES_MAX)[0]
+        counts = self._value_counts(ids, key, is_node)
         return len(counts) * _COMMON_ROWS <= sum(counts)
 
     def values(self, entity: str, label: str | None, key: str) -> tuple[float, float]:
-        """The share of these that have the key, and how many distinct values they have in all.
-
-        The values that the sample has once tell how many it lacks (Haas and Stokes 1998, Duj1).
-        """
+        """The share of these that have the key, and how many distinct values they have in all."""
         if (entity, label, key) not in self._values:
-            root, is_node = counts_of(self._root), entity == "node"
-            total = (
-                root.node_count
-                if label is None
-                else (root.label_count if is_node else root.type_count)(label)
-            )
-            is_large = self._root.may_be_large(key, of_nodes=is_node)
-            counts, size = self._value_counts(
-                entity, label, key, _LARGE_MAX if is_large else _VALUES_MAX
-            )
-            held, once = sum(counts), counts.count(1)
-            distinct = (
-                held * len(counts) / (held - once + once * size / max(total, size))
-                if held
-                else _UNSEEN_VALUES
-            )
-            self._values[entity, label, key] = _average(held, size), distinct
+            counts, is_node = counts_of(self._root), entity == "node"
+            if label is None:
+                ids, total = self._of(None), counts.node_count
+            elif is_node:
+                ids, total = self._of(label), counts.label_count(label)
+            else:
+                ids, total = self._relationships((label,)), counts.type_count(label)
+            size = _LARGE_MAX if self._root.may_be_large(key, of_nodes=is_node) else _VALUES_MAX
+            if len(ids) > size:  # not at even steps, since values often repeat with a period
+                ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
+            found = self._value_counts(ids, key, is_node)
+            distinct = _distinct(found, len(ids) / max(total, len(ids), 1))
+            self._values[entity, label, key] = _average(sum(found), len(ids)), distinct
         return self._values[entity, label, key]
 
-    def _value_counts(
-        self, entity: str, label: str | None, key: str, size: int
-    ) -> tuple[list[int], int]:
-        """How often each value comes in a sample of at most ``size``, and the sample's size."""
+    def _value_counts(self, ids: IntArray, key: str, is_node: bool) -> list[int]:
+        """How often each value of a key comes among some entities."""
         root = self._root
-        ids = (
-            self._of(label)
-            if entity == "node"
-            else root.scan_relationships(label, 0, _NODES_MAX)[0]
-        )
-        if len(ids) > size:  # not at even steps, since values often repeat with a period
-            ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
-        values = (root.node_property if entity == "node" else root.relationship_property)(ids, key)
-        if values.typed or (isinstance(values, TextVector) and values.dictionary.is_distinct):
-            codes = values.codes if isinstance(values, TextVector) else values.data
+        values = (root.node_property if is_node else root.relationship_property)(ids, key)
+        if isinstance(values, TextVector) and values.dictionary.is_distinct:
+            codes = values.codes
         else:
-            codes = Grouper(1, keeps_keys=False).assign([values], len(ids))[0]
-        return [*Counter(codes[~values.null_mask()].tolist()).values()], len(ids)
+            codes = values.data if values.typed else Grouper(1).assign([values], len(ids))[0]
+        return [*Counter(codes[~values.null_mask()].tolist()).values()]
 
     def _degrees_of(self, nodes: IntArray, types: tuple[str, ...], direction: str) -> IntArray:
         if not len(nodes):
@@ -196,6 +204,15 @@ class Sample:
         if found is None:
             found = self._nodes[label] = self._root.some_nodes(label, _NODES_MAX)
         return found
+
+
+def _distinct(counts: list[int], sampled: float) -> float:
+    """The number of distinct values in a whole, by their counts in a share of it.
+
+    The values that the sample has once tell how many it lacks (Haas and Stokes 1998, Duj1).
+    """
+    held, once = sum(counts), counts.count(1)
+    return held * len(counts) / (held - once + once * sampled) if held else _UNSEEN_VALUES
 
 
 def _average(total: float, count: int) -> float:

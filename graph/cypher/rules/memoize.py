@@ -126,22 +126,26 @@ class _Rule:
     numbers: Iterator[int]
     stops_early: bool = False
 
-    def visit(self, plan: p.Plan, needed: Names, key: Key) -> p.Plan:
-        """The plan with memos. ``key`` is that of all rows of its argument together."""
+    def visit(
+        self, plan: p.Plan, needed: Names, key: Key, constants: Names = frozenset()
+    ) -> p.Plan:
+        """The plan with memos. ``key`` is that of all rows of its argument together.
+
+        ``constants`` are the columns that have one value in all rows.
+        """
         first, *chain = chain_of(plan)
         if isinstance(first, p.Union):
             parts = (self.visit(part, bound_by(first), key) for part in first.parts)
             first = replace(first, parts=tuple(parts))
         firsts = [at for at, step in enumerate(chain) if isinstance(step, _FIRST)]
         is_inner, key = key != frozenset(), key if isinstance(first, p.Argument) else None
-        # The columns that have one value in all rows, and those that hold one relationship.
-        constants, singles, at = frozenset[str](), frozenset[str](), 0
+        singles, at = frozenset[str](), 0  # the columns that hold one relationship
         while firsts and at <= firsts[-1]:
             branch = self._branch(chain[at : at + _STEPS_MAX], key, constants, singles)
             taken = chain[at : at + (branch.length if branch else 1)]
             at += len(taken)
             if branch is None:
-                first = stacked([self._visit_inside(taken[0], key)], first)
+                first = stacked([self._visit_inside(taken[0], key, constants)], first)
             else:
                 first = self._memoized(first, branch, _needed_below(chain[at:], needed), taken[-1])
             for step in taken:
@@ -152,12 +156,12 @@ class _Rule:
                 singles = singles | new if is_link else singles - new
         return stacked(chain[at:], first)
 
-    def _visit_inside(self, step: Any, key: Key) -> Any:
+    def _visit_inside(self, step: Any, key: Key, constants: Names) -> Any:
         if not isinstance(step, _JOINS):
             return step
         is_test = isinstance(step, p.SemiApply) or getattr(step, "mode", "") == "exists"
         rule = replace(self, stops_early=is_test or p.Limit in map(type, chain_of(step.inner)))
-        inner = rule.visit(step.inner, wanted_inside(step, frozenset()), key)
+        inner = rule.visit(step.inner, wanted_inside(step, frozenset()), key, constants)
         return step if inner is step.inner else replace(step, inner=inner)
 
     def _branch(
@@ -229,7 +233,9 @@ class _Rule:
         ]
         # The first step has had its turn, whichever constants the later ones read.
         own = read_for(inside[0], bound_by(inside[0]))
-        inner = self.visit(stacked(inside, p.Argument(rows=below.rows)), names, own)
+        inner = self.visit(
+            stacked(inside, p.Argument(rows=below.rows)), names, own, branch.keys - own
+        )
         keys, added = tuple(sorted(branch.keys)), tuple(sorted(names))
         row, rows = self._fresh("row"), last.rows
         plan: p.Plan = p.Memoize(below, inner, row, keys, added, branch.equal, rows=rows)

@@ -9,8 +9,9 @@ relationships of its types lists them, and its next reader patches a copy. More 
 
 from __future__ import annotations
 
+import threading
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import NamedTuple
 from weakref import WeakValueDictionary
 
@@ -67,13 +68,14 @@ class AdjacencyMatrix(NamedTuple):
 class MatrixCopy:
     """Holds a matrix until the cache drops it, and counts the reads that it would have served."""
 
-    __slots__ = ("__weakref__", "_older", "debt", "matrix")
+    __slots__ = ("__weakref__", "_making", "_older", "debt", "matrix")
 
     def __init__(self, older: tuple[MatrixCopy, tuple[Change, ...]] | None = None) -> None:
         """``older`` has the copy of an earlier state, and the changes since."""
         self.matrix: AdjacencyMatrix | None = None
         self.debt = 0
         self._older = older
+        self._making = threading.Lock()
 
     def after(self, changes: Sequence[Change]) -> MatrixCopy | None:
         """The copy for a root that has made some more changes; None if patching would not pay."""
@@ -108,9 +110,14 @@ class MatrixCopy:
         """Whether there is room to make and to keep a matrix of so many relationships."""
         return COPIES.has_room(_KEPT_BYTES * count, (BUILDING_BYTES - _KEPT_BYTES) * count)
 
-    def keep(self, matrix: AdjacencyMatrix) -> None:
-        self.matrix, self.debt, self._older = matrix, 0, None
-        COPIES.add(self, matrix.size_bytes)
+    def made(self, make: Callable[[], AdjacencyMatrix]) -> AdjacencyMatrix:
+        """Make the matrix and keep it. Other threads wait for it, and do not make their own."""
+        with self._making:
+            if (matrix := self.matrix) is None:
+                matrix = make()
+                self.matrix, self.debt, self._older = matrix, 0, None
+                COPIES.add(self, matrix.size_bytes)
+        return matrix
 
     def drop(self) -> None:
         self.matrix = None

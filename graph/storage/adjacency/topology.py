@@ -288,8 +288,9 @@ class Topology:
             price = count // _PATCHED if copy.can_be_patched else price
             copy.debt += price if share is None else round(share * count)
             if count and copy.debt >= price and copy.fits(count):
-                matrix = copy.patched(direction) or matrix_of(table, direction, types)
-                copy.keep(matrix)
+                matrix = copy.made(
+                    lambda: copy.patched(direction) or matrix_of(table, direction, types)
+                )
         return matrix
 
     def degree_max(self, table: RelationshipTable, direction: str, types: Selection) -> int:

@@ -126,7 +126,7 @@ def across_projection(
         or (items := _plain_items(between)) is None
     ):
         return None
-    if not is_total_match(match.patterns, match.where, last.before.columns):
+    if _may_fail(first) or _may_fail(last):
         return None
     own = _renamed(match, last.before.columns, before, fresh)
     moved = substituted(match, items | own)
@@ -136,7 +136,13 @@ def across_projection(
     return [first.clause, moved, projecting(items | found)]
 
 
-def unnested(fresh: Fresh, last: Operation) -> list[Any] | None:
+def _may_fail(operation: Operation) -> bool:
+    """Whether a clause is a MATCH that must see just its own rows, as a check of rights does."""
+    match, columns = operation.clause, operation.before.columns
+    return isinstance(match, s.Match) and not is_total_match(match.patterns, match.where, columns)
+
+
+def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | None:
     """A dependent join with nothing but patterns is a join with these.
 
     ``CALL (a) { MATCH (a)-->(b) RETURN b.k AS k }`` and ``UNWIND [(a)-->(b) | b.k] AS k`` are
@@ -167,14 +173,18 @@ def unnested(fresh: Fresh, last: Operation) -> list[Any] | None:
         ):
             return None
         inside = relation_behind(inside, each)
-    if not body or mentioned(body[0].patterns).isdisjoint(seen):
+    if not body or _may_fail(first) or mentioned(body[0].patterns).isdisjoint(seen):
         return None
     whole = (*body, tuple(items.values()))
     if not all(type_of(value, inside.columns) for value in items.values()):
         return None
     if (moved := substituted(whole, _renamed(whole, seen, before, fresh))) is None:
         return None
-    return [*moved[:-1], projecting(before.identity | dict(zip(items, moved[-1], strict=True)))]
+    return [
+        first.clause,
+        *moved[:-1],
+        projecting(before.identity | dict(zip(items, moved[-1], strict=True))),
+    ]
 
 
 def _renamed(tree: Any, seen: Collection[str], around: Relation, fresh: Fresh) -> Items:

@@ -39,7 +39,7 @@ _REWRITES_MAX = 64
 _RULES: tuple[tuple[Callable[..., list[Any] | None], tuple[Any, ...]], ...] = (
     (with_constants, (s.Match,)),
     (same_nodes, (s.Match,)),
-    (unnested, (s.CallSubquery | s.Unwind,)),
+    (unnested, (s.Clause, s.CallSubquery | s.Unwind)),
     (selected_sooner, (s.Clause, s.With)),
     (one_projection, (s.With, s.With)),
     (without_projection, (s.With, s.Return)),

@@ -60,6 +60,15 @@ class Estimates:
         direction = edge.direction if source == edge.left else flipped(edge.direction)
         return self.label(source), edge.types, SIDES[direction]
 
+    def reached_over(self, edge: Edge, source: str, reached: Reached) -> dict[str, Way]:
+        """The ways to all nodes, once an edge is followed.
+
+        Its source, too, then comes in as many rows as it has such relationships.
+        """
+        target = edge.right if source == edge.left else edge.left
+        back = {} if edge.many else {source: self.way(edge, target)}
+        return {**back, **reached, target: self.way(edge, source)}
+
     def fan_out(self, edge: Edge, source: str, reached: Reached | None = None) -> float:
         """Rows for each row when the edge is followed from ``source``, which may be ``reached``."""
         if reached and source in reached and not edge.many:

@@ -58,7 +58,7 @@ def best_order(
                 and {other.left, other.right} <= bound | {target}
             ]
             after = bound | {target, edge.variable, *(other.variable for other in closed)}
-            way = {**reached, target: estimates.way(edge, source)}
+            way = estimates.reached_over(edge, source, reached)
             made = rows * estimates.fan_out(edge, source, reached)
             spent, left = cost + rows + made, made
             for predicate in predicates:

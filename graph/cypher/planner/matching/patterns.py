@@ -326,9 +326,9 @@ class PatternSolver:
             )
         assert not self.graph.predicates, "unsolved pattern"
         self.context.labels.update(self.graph.labels)
-        for name in self.graph.nodes:
+        for name in {*self.graph.nodes}.difference(self.outer):
             self.context.reached.pop(name, None)
-        self.context.reached.update(self.reached)
+            self.context.reached |= {name: self.reached[name]} if name in self.reached else {}
         return self.plan, self.scope
 
     def _coerce_bound(self) -> None:
@@ -559,7 +559,7 @@ class PatternSolver:
             rows = self.plan.rows * self.estimates.closing(edge)
         else:
             rows = self.plan.rows * self.estimates.fan_out(edge, source, self.reached)
-            self.reached[target] = self.estimates.way(edge, source)
+            self.reached = self.estimates.reached_over(edge, source, self.reached)
         if edge.many:
             self.plan = VariableExpand(
                 self.plan,
@@ -747,14 +747,14 @@ class PatternSolver:
             count, nodes = statistics.relationships_of(edge.types), start.rows
             if start.variable in (edge.left, edge.right):
                 nodes += kept * self.estimates.fan_out(edge, start.variable) / _SCANNED
-            left = count * prod(
-                self.estimates.share(t, {}) for t in self.graph.about(edge.variable)
-            )
-            if (
-                left * _ALIKE < count and left < kept
-            ):  # its predicates leave fewer rows to go on from
+            tests = self.graph.about(edge.variable)
+            left = count * prod(self.estimates.share(test, {}) for test in tests)
+            # Where predicates leave few rows of one of the two, what follows may speak for that.
+            if left * _ALIKE < count and left < kept:
                 onward = left * self._cost_of({*edge.parts})
                 nodes = max(nodes, self._cost_from(start) / _CLEARLY - onward)
+            elif kept * _ALIKE < start.rows and count < nodes:
+                nodes = self._cost_from(start) - left * self._cost_of({*edge.parts})
             if count < min(nodes, fewest):
                 best, fewest = edge, count
         return best

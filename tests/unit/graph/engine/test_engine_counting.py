@@ -6,6 +6,8 @@
 from __future__ import annotations
 
 import math
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from functools import cache
 from itertools import product
 from random import Random
@@ -366,3 +368,14 @@ def test_groups_with_a_null_key_keep_their_counts_when_a_statement_is_repeated()
     text = f"UNWIND range(0, 39999) AS i MATCH (n) WHERE id(n) = {place} RETURN n.k, count(*)"
     for _ in range(3):
         assert dict(graph.run(text)) == {1: 14_000, 2: 13_000, None: 13_000}
+
+
+def test_threads_share_the_making_of_a_matrix(monkeypatch: pytest.MonkeyPatch) -> None:
+    root = Graph("UNWIND range(1, 50) AS i CREATE ()-[:R]->()").root
+    monkeypatch.setattr(topology.MatrixCopy, "fits", lambda *_: False)
+    assert root.adjacency_matrix(None, "out", ("R",)) is None
+    together = threading.Barrier(4, timeout=60)
+    monkeypatch.setattr(topology.MatrixCopy, "fits", lambda *_: together.wait() >= 0)
+    with ThreadPoolExecutor(4) as threads:
+        made = [*threads.map(lambda _: root.adjacency_matrix(None, "out", ("R",)), range(4))]
+    assert made[0] is not None and len({*map(id, made)}) == 1
