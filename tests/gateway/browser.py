@@ -13,12 +13,15 @@ from rayft.actors.database.gateway.http.answers import TYPED_JSON, Lines
 from rayft.actors.database.statements.refused_writes import ADDING, refusal_text
 
 __all__ = [
+    "PATIENCE_MS",
     "answer",
     "intercepted",
     "layout_faults",
     "memory_shortage",
     "opened_page",
+    "pick",
     "run_query",
+    "suggested",
     "wait_for_rest",
 ]
 
@@ -99,6 +102,19 @@ def run_query(page: Any, query: str) -> None:
         page.get_by_role("link", name="Query").click()
     editor.fill(query)
     editor.press("Control+Enter")
+    wait_for_rest(page)
+
+
+def suggested(page: Any, words: str) -> Any:
+    """Types into a picture's search box, and returns the suggestions once all are there."""
+    page.get_by_label("Find nodes").fill(words)
+    wait_for_rest(page)
+    return page.get_by_label("Found nodes").get_by_role("option")
+
+
+def pick(page: Any, words: str) -> None:
+    """Adds the first node that is suggested for these words to the picture."""
+    suggested(page, words).first.click()
     wait_for_rest(page)
 
 

@@ -22,7 +22,9 @@ from tests.gateway.browser import (
     layout_faults,
     memory_shortage,
     opened_page,
+    pick,
     run_query,
+    suggested,
     wait_for_rest,
 )
 from tests.gateway.running import ROOT, GatewayProcess
@@ -32,7 +34,7 @@ ROUTES = "MATCH (a:Airport {code: 'TDJ'})-[r:ROUTE]->(b)\nRETURN a, r, b LIMIT 2
 ALL_ROUTES = "MATCH (a:Airport)-[r:ROUTE]->(b) RETURN a, r, b"
 VALUES = """MATCH (a:Airport)
 RETURN a.code, a.postcode, a.passengers, a.latitude, a.description, a.embedding, a"""
-FOR_MANUAL = """MATCH path = (:Continent)-->(:Country)-[:CONTAINS]->(hub) WHERE hub.passengers > 2e7
+HUBS = """MATCH path = (:Continent)-->(:Country)-[:CONTAINS]->(hub) WHERE hub.passengers > 2e7
 CALL (hub) { MATCH route = (hub)-[r:ROUTE]->() RETURN route ORDER BY r.miles LIMIT 5 }
 RETURN path, route"""
 BRANCH = """CREATE OR REPLACE BRANCH trial;
@@ -65,7 +67,7 @@ def embedding(page: Any) -> None:
 
 
 def style(page: Any) -> None:
-    run_query(page, FOR_MANUAL)
+    run_query(page, HUBS)
     click(page, "Style of Airport")
     page.get_by_label("Caption").select_option("city")
     page.get_by_label("Size").select_option("by relationships")
@@ -100,7 +102,7 @@ def json(page: Any) -> None:
 
 
 def plan(page: Any) -> None:
-    run_query(page, f"PROFILE {FOR_MANUAL}")
+    run_query(page, f"PROFILE {HUBS}")
 
 
 def commands(page: Any) -> None:
@@ -120,6 +122,82 @@ def graph(page: Any) -> None:
     page.locator(".place canvas").wait_for()
 
 
+def find(page: Any) -> None:
+    graph(page)
+    suggested(page, "zuri inter")
+
+
+def two_nodes(page: Any) -> None:
+    graph(page)
+    click(page, "Clear")
+    pick(page, "ZOO")
+    click(page, "Paths from here")
+    pick(page, "franvi")
+    page.get_by_label("Along").select_option("ROUTE")
+
+
+def paths(page: Any) -> None:
+    two_nodes(page)
+    click(page, "Shortest paths")
+    page.get_by_label("Colour by").select_option("passengers")
+
+
+def expansion(page: Any) -> None:
+    paths(page)
+    page.locator(".entry.action").last.click()
+    click(page, "ROUTE, outgoing")
+
+
+def steps(page: Any) -> None:
+    expansion(page)
+    click(page, "Steps")
+
+
+def correction(page: Any) -> None:
+    embedding(page)
+    click(page, "Correct runways")
+    page.get_by_label("runways (Integer)").fill("2.5")
+    page.keyboard.press("Enter")
+
+
+def components(page: Any) -> None:
+    run_query(page, "MATCH p = ()-[:CONTAINS]->() RETURN collect(p)")
+    for _ in range(4):
+        click(page, "Draw more")
+    click(page, "Full screen")
+
+
+def layers(page: Any) -> None:
+    tree = "(:Continent {name: 'Asia'})-->()-[:CONTAINS]->(a) WHERE a.passengers > 9e5"
+    run_query(page, f"MATCH p = {tree} RETURN p")
+    page.get_by_label("Layout").select_option("layers")
+
+
+def coordinates(page: Any) -> None:
+    run_query(page, HUBS)
+    page.get_by_label("Layout").select_option("coordinates")
+    page.get_by_label("Colour by").select_option("latitude")
+
+
+def bars(page: Any) -> None:
+    run_query(page, "MATCH (c:Continent)-->()-->(a) RETURN c.name, count(a), avg(a.latitude)")
+    click(page, "Chart", "tab")
+
+
+def line(page: Any) -> None:
+    day = "date('2026-01-01') + duration({days: r.miles / 200}) AS day"
+    run_query(page, f"MATCH (a)-[r:ROUTE]->() RETURN {day}, a.runways > 3, count(*) AS routes")
+    click(page, "Chart", "tab")
+
+
+def share(page: Any) -> None:
+    run_query(page, ":param code => 'TDJ'")
+    page.get_by_label("Cypher query").fill("MATCH (a:Airport {code: $code}) RETURN a")
+    click(page, "Share")
+    page.goto(page.get_by_label("Link").input_value())
+    click(page, "Share")
+
+
 def cluster(page: Any) -> None:
     run_query(page, ALL_ROUTES)  # its unread rows keep it running
     click(page, "Cluster", "link")
@@ -135,7 +213,7 @@ def refused_writes(page: Any) -> None:
 
 
 def statistics(page: Any) -> None:
-    run_query(page, f"{FOR_MANUAL}; MATCH (a:Airport) WHERE a.postcode = '83055' RETURN a.code")
+    run_query(page, f"{HUBS}; MATCH (a:Airport) WHERE a.postcode = '83055' RETURN a.code")
     click(page, "Statistics", "link")
     page.locator(".statistics table").wait_for()
 
@@ -165,6 +243,18 @@ SCENES: list[Callable[[Any], None]] = [
     commands,
     sidebar,
     graph,
+    find,
+    two_nodes,
+    paths,
+    expansion,
+    steps,
+    correction,
+    components,
+    layers,
+    coordinates,
+    bars,
+    line,
+    share,
     cluster,
     refused_writes,
     statistics,
@@ -219,7 +309,7 @@ def main() -> None:
         load_airports(driver)
         url = f"http://127.0.0.1:{gateway.port}/"
         if arguments.manual:
-            play(page, url, lambda page: run_query(page, FOR_MANUAL), 1440, 956)
+            play(page, url, paths, 1440, 800)
             page.screenshot(path=ROOT / "docs" / "page.png")
         elif faults := take(page, url, arguments.scenes, ROOT / "build" / "screenshots"):
             sys.exit("\n".join(faults))

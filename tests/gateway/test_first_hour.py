@@ -194,7 +194,7 @@ def test_a_graph_with_ten_labels_and_3000_types(page: Any, db: rayft.Database) -
     assert page.get_by_role("button", name="Style of L").count() == 10
     assert page.get_by_text("This is a sample").is_visible()
     assert page.locator("div.entry:has(.swatch)").count() == 3
-    page.get_by_label("Find in this graph").fill("N2700")
+    page.get_by_label("Find nodes").fill("N2700")
     assert page.get_by_label("Details").locator("h3").inner_text() == "N2700"
 
     press(page, "Schema", "link")

@@ -295,7 +295,8 @@ def test_a_picture_has_what_was_returned_and_says_what_it_leaves_out(page: Any) 
     click(page, "Other relationships", "switch")
     assert drawn(page) == "21 nodes and 40 relationships"
     newest(page).locator("canvas").press("ArrowRight")
-    click(page, "Neighbours")
+    newest(page).get_by_role("button", name="Neighbours", exact=True).click()
+    wait_for_rest(page)
     assert "100 of 312 neighbours of H." in newest(page).inner_text()
     click(page, "All neighbours")
     assert drawn(page) == "313 nodes and 624 relationships"
@@ -359,7 +360,8 @@ def test_a_plan(page: Any) -> None:
 
 def test_the_other_views(page: Any) -> None:
     page.get_by_role("link", name="Graph").click()
-    page.get_by_label("Find nodes by any property").fill("lovelace")
+    page.get_by_role("button", name="Clear").click()
+    page.get_by_label("Find nodes").fill("lovelace")
     page.keyboard.press("Enter")
     graph = page.get_by_role("img", name="Graph of 1 nodes")
     graph.press("ArrowRight")

@@ -16,7 +16,7 @@ const tools = document.fullscreenEnabled ? [button("Full screen", toggle)] : [];
 function resultPanel() {
   const remainder = () =>
     isPart ? { text: "The picture has only the beginning of the result." } : null;
-  const panel = new GraphPanel({ remainder, tools, isFixed: true, limit: Infinity });
+  const panel = new GraphPanel({ remainder, tools, limit: Infinity });
   panel.add([entities]);
   panel.show();
   return panel;

@@ -48,11 +48,12 @@ async function send(path, options) {
 
 /** Begins a query. Raises QueryFailed, ServerLost, or, if `signal` ends it, an AbortError. */
 export async function run(statement, values = {}, options = {}) {
-  const { read, counters = false, signal, database = chosen.database } = options;
+  const { read, counters = false, signal, seconds, database = chosen.database } = options;
   const parameters = Object.fromEntries(
     Object.entries(values).map(([name, value]) => [name, toTyped(value)]),
   );
   const body = { statement, parameters, includeCounters: counters, bookmarks };
+  if (seconds) body.maxExecutionTime = seconds;
   if (read) body.accessMode = "READ";
   const answer = await send(`/db/${encodeURIComponent(database)}/query/v2`, {
     method: "POST",
@@ -91,7 +92,7 @@ export async function upload(database, files, request, { signal, onProgress }) {
 }
 
 /** A result that has been read to its end. Also raises an error that follows the first rows. */
-async function finished(statement, parameters, options) {
+export async function finished(statement, parameters, options) {
   const result = await run(statement, parameters, options);
   await result.read(Infinity);
   if (result.error) throw result.error;

@@ -79,5 +79,7 @@ export function databaseOf(statement) {
 
 /** A name as Cypher writes it. */
 export function quoted(name) {
-  return /^[\p{L}_][\p{L}\p{N}_]*$/u.test(name) ? name : `\`${name.replaceAll("`", "``")}\``;
+  if (/^[\p{L}_][\p{L}\d_]*$/u.test(name)) return name;
+  // Between backquotes, too, Cypher reads \u0041 as a letter.
+  return `\`${name.replaceAll("`", "``").replaceAll("\\u", "\\u005Cu")}\``;
 }

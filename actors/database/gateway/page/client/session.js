@@ -5,11 +5,13 @@ import { ask, logIn, logOut, ON_SYSTEM, QueryFailed, run } from "./api.js";
 
 const ANSWER_MS = 10_000;
 const WRITERS = ["editor", "publisher", "architect", "admin"];
+const SETTING_ACTIONS = ["graph_actions", "write", "merge", "set_property"];
 
 export const session = {
   name: "",
   mayWrite: false,
   isAdministrator: false,
+  privileges: null, // the rows of SHOW USER PRIVILEGES; null without users, or if they are unknown
   servers: [], // addresses at which this page is, too
 };
 
@@ -28,7 +30,35 @@ export async function recognise() {
   session.mustChangePassword = user.passwordChangeRequired;
   session.mayWrite = everything || user.roles.some((role) => WRITERS.includes(role));
   session.isAdministrator = everything || user.roles.includes("admin");
+  session.privileges = everything
+    ? null
+    : await ask(
+        "SHOW USER PRIVILEGES",
+        {},
+        { ...ON_SYSTEM, signal: AbortSignal.timeout(ANSWER_MS) },
+      ).catch(() => null);
   return true;
+}
+
+/** Whether to offer a change of this property. In doubt it is offered, for the server decides. */
+export function maySet(database, { labels, type }, key) {
+  const [parent, branch] = database.split("@");
+  if (database.includes(":")) return false; // a past state
+  if (!session.privileges) return true;
+  const segments = ["*", ...(labels ?? [type])].map(
+    (name) => `${labels ? "NODE" : "RELATIONSHIP"}(${name})`,
+  );
+  const applies = ({ action, resource, segment }) =>
+    SETTING_ACTIONS.includes(action) &&
+    ["graph", "all_properties", `property(${key})`].includes(resource) &&
+    [...segments, "database"].includes(segment);
+  const rows = (access, graphs) =>
+    session.privileges.filter((row) => row.access === access && graphs.includes(row.graph));
+  const grants = rows("GRANTED", ["*", parent, database, "HOME"]);
+  return (
+    grants.some((row) => applies(row) || (branch && row.action === "branch")) &&
+    !rows("DENIED", ["*", parent]).some(applies)
+  );
 }
 
 /** Remember where else this page can be opened; whoever may not know goes without. */

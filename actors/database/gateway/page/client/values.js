@@ -44,6 +44,10 @@ export function toTyped(value) {
   return typeof value === "number" ? { $type: "Integer", _value: String(value) } : value;
 }
 
+/** Whether a text is a whole number that Cypher has room for. */
+export const isInteger = (line) =>
+  /^-?\d+$/.test(line) && BigInt.asIntN(64, BigInt(line)) === BigInt(line);
+
 /** The value as text without quotes, for captions, searches and CSV. */
 export function text(typed) {
   const { $type: type, _value: value } = typed;

@@ -3,7 +3,7 @@
 import { button, h } from "./dom.js";
 
 /** Shows a dialog, and resolves to whether `action` was pressed. It stays if `perform` fails. */
-function show(title, content, action, perform = () => {}) {
+export function askToPerform(title, content, action, perform = () => {}) {
   const failure = h("p", { class: "error", role: "alert" });
   const accept = h("button", { class: "primary" }, action);
   const onsubmit = async (event) => {
@@ -20,8 +20,8 @@ function show(title, content, action, perform = () => {}) {
   const buttons = h(
     "div",
     { class: "bar" },
-    button("Cancel", () => dialog.close()),
-    accept,
+    button(action ? "Cancel" : "Close", () => dialog.close()),
+    action && accept,
   );
   const form = h("form", { onsubmit }, h("h2", {}, title), content, failure, buttons);
   const dialog = h("dialog", { class: "card", "aria-label": title }, form);
@@ -35,9 +35,12 @@ function show(title, content, action, perform = () => {}) {
   });
 }
 
+/** Shows something until the user closes it. */
+export const inform = (title, content) => askToPerform(title, content, null);
+
 /** Asks whether to do something. `details` are sentences on what will happen. */
 export function confirmed(question, action, details = []) {
-  return show(
+  return askToPerform(
     question,
     details.map((sentence) => h("p", {}, sentence)),
     action,
@@ -52,7 +55,7 @@ export function askForName(title, action, use, proposal = "") {
     pattern: ".*\\S.*",
     spellcheck: "false",
   });
-  const closed = show(title, h("label", { class: "field" }, "Name", input), action, () =>
+  const closed = askToPerform(title, h("label", { class: "field" }, "Name", input), action, () =>
     use(input.value.trim()),
   );
   input.select();

@@ -19,6 +19,14 @@ export function h(tag, properties = {}, ...children) {
   return element;
 }
 
+/** An element of a drawing, with attributes and children as for `h`. */
+export function svg(tag, attributes, ...children) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
+  fill(element, children);
+  return element;
+}
+
 /** Replaces the children of an element. Lists are flattened; null and false are left out. */
 export function fill(element, ...children) {
   element.replaceChildren(
@@ -29,6 +37,8 @@ export function fill(element, ...children) {
 export function button(text, onclick, properties = {}) {
   return h("button", { type: "button", onclick, ...properties }, text);
 }
+
+export const linkButton = (text, onclick) => button(text, onclick, { class: "link" });
 
 /** A button that lets the element `target()` cover the window, until it or Escape is pressed. */
 export function fullScreenButton(target) {

@@ -1,15 +1,18 @@
 // The canvas of a graph: it arranges and paints the nodes, and takes the pointer and the keys.
 
+import { counted } from "../client/values.js";
 import { download, h } from "../common/dom.js";
 import { circleOf, curveOf, draw, pointOn } from "./graph_drawing.js";
 import { arrange, SCALE_MAX, separate } from "./layout.js";
+import { byCoordinates, inLayers } from "./ordered_layouts.js";
 
+const LAYOUTS = { network: arrange, layers: inLayers, coordinates: byCoordinates };
 const MARGIN_PX = 10;
 const HINT_PX = 18; // the room below the picture for the hint to zoom
 const WORK_MS = 30; // how long arranging may keep the browser from other work
 const MOVE_MS = 300;
 const KEYS =
-  "Arrow keys choose a node. Enter shows its neighbours, and Delete hides it. + and - zoom, and 0 shows all.";
+  "Arrow keys choose a node. Enter shows its neighbours, and Delete hides it. Ctrl-Z undoes a step. + and - zoom, and 0 shows all.";
 
 const darkTheme = matchMedia("(prefers-color-scheme: dark)");
 darkTheme.addEventListener("change", () => {
@@ -20,7 +23,10 @@ darkTheme.addEventListener("change", () => {
 export class GraphCanvas {
   chosen = null; // a node or a relationship
   found = null; // the set of nodes that a search has found
+  origin = null; // the node at which paths are to begin
+  paths = null; // the set of nodes and relationships on the paths that were just found
 
+  #layout = "network";
   #nodes = [];
   #links = [];
   #view = { x: 0, y: 0, scale: 1 };
@@ -29,7 +35,7 @@ export class GraphCanvas {
   #arrangement = 0; // counts arrangements, so that a later one ends an earlier one
   #frame = 0;
 
-  /** `actions` has the functions choose(entity or null), expand(node) and hide(node). */
+  /** `actions` has the functions choose(entity or null, isSecond), expand(node), hide(node) and undo(). */
   constructor(actions) {
     this.actions = actions;
     this.canvas = h("canvas", {
@@ -48,11 +54,14 @@ export class GraphCanvas {
   }
 
   /** Shows these nodes and links. They are arranged anew unless `keepPlaces` is set. */
-  show(nodes, links, { keepPlaces = false } = {}) {
+  show(nodes, links, { keepPlaces, layout }) {
+    const stays =
+      keepPlaces && layout === this.#layout && nodes.every((node) => node.x !== undefined);
+    this.#layout = layout;
     [this.#nodes, this.#links] = [nodes, links];
     const sizes = `${nodes.length} nodes and ${links.length} relationships`;
     this.canvas.setAttribute("aria-label", `Graph of ${sizes}`);
-    if (keepPlaces && !this.canvas.hasAttribute("aria-busy")) this.paint();
+    if (stays && !this.canvas.hasAttribute("aria-busy")) this.paint();
     else this.#arrange();
   }
 
@@ -65,10 +74,12 @@ export class GraphCanvas {
       const [nodes, links, chosen] = [this.#nodes, this.#links, this.chosen];
       const omitted = draw(
         this.canvas,
-        { nodes, links, chosen, marked: this.#marked() },
+        { nodes, links, chosen, origin: this.origin, marked: this.#marked() },
         this.#view,
       );
       this.hint.textContent = omitted.length ? `Zoom in for ${omitted.join(" and ")}.` : "";
+      if (this.found)
+        this.hint.prepend(`Found in the picture: ${counted(this.found.size, "node")}. `);
     });
   }
 
@@ -94,9 +105,10 @@ export class GraphCanvas {
     this.canvas.toBlob((blob) => download("graph.png", blob));
   }
 
-  /** What stands out: the nodes that a search found, or the chosen node and its neighbours. */
+  /** What stands out: what a search has found, paths, or the chosen node and its neighbours. */
   #marked() {
-    if (this.found || !this.chosen?.labels) return this.found;
+    if (this.found || !this.chosen?.labels) return this.found ?? this.paths;
+    if (this.origin) return null; // any node may be chosen next
     const own = this.#links.filter((link) => [link.source, link.target].includes(this.chosen));
     if (!own.length) return null;
     return new Set(own.flatMap((link) => [link, link.source, link.target]));
@@ -119,7 +131,7 @@ export class GraphCanvas {
     const pairs = this.#links
       .filter((link) => link.lane === 0)
       .map((link) => [indexOf.get(link.source), indexOf.get(link.target)]);
-    const steps = arrange(nodes, pairs, room.width, room.height);
+    const steps = LAYOUTS[this.#layout](nodes, pairs, room.width, room.height);
     let step;
     for (let pauseAt = performance.now() + WORK_MS; !(step = steps.next()).done; ) {
       if (performance.now() < pauseAt) continue;
@@ -190,7 +202,8 @@ export class GraphCanvas {
       else this.canvas.title = this.#nodeAt(event)?.caption ?? "";
     });
     listen("pointerup", (event) => {
-      if (drag && !drag.moved) this.actions.choose(drag.node ?? this.#linkAt(event));
+      if (drag && !drag.moved)
+        this.actions.choose(drag.node ?? this.#linkAt(event), event.shiftKey);
       drag = null;
     });
     listen("pointercancel", () => (drag = null));
@@ -216,6 +229,10 @@ export class GraphCanvas {
   }
 
   #onKey(event) {
+    if ((event.ctrlKey || event.metaKey) && event.key === "z") {
+      event.preventDefault();
+      this.actions.undo();
+    }
     if (event.ctrlKey || event.metaKey || event.altKey) return;
     const step = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
     const node = this.chosen?.labels ? this.chosen : null;
@@ -231,7 +248,7 @@ export class GraphCanvas {
   }
 
   #nodeAt({ offsetX, offsetY }) {
-    const isHit = ({ x, y, radius }) => Math.hypot(x - offsetX, y - offsetY) <= radius;
+    const isHit = ({ x, y, radius }) => Math.hypot(x - offsetX, y - offsetY) <= Math.max(radius, 4);
     return this.#nodes.find((node) => isHit(circleOf(node, this.#view))) ?? null;
   }
 

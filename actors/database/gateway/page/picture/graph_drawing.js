@@ -23,10 +23,10 @@ export const circleOf = (node, view) => ({
 });
 
 /**
- * Paints `scene`: {nodes, links, chosen, marked}. If `marked` is a set, what is not in it fades.
+ * Paints `scene`: {nodes, links, chosen, origin, marked}. If `marked` is a set, what is not in it fades.
  * Returns a list of what had no room, such as "captions".
  */
-export function draw(canvas, { nodes, links, chosen, marked }, view) {
+export function draw(canvas, { nodes, links, chosen, origin, marked }, view) {
   const context = canvas.getContext("2d");
   const style = getComputedStyle(canvas);
   const [text, line, panel, accent] = ["--text", "--graph-line", "--panel", "--accent"].map(
@@ -42,10 +42,16 @@ export function draw(canvas, { nodes, links, chosen, marked }, view) {
   const isFaded = (entity) => marked && !marked.has(entity);
   const curves = links.map((link) => ({ link, ...curveOf(link, view) }));
   const inFront = curves.filter(({ link }) => !isFaded(link));
-  // Many lines are paler, so that they do not merge into a surface. So are those that only pass by.
-  const paleness = (count) => Math.min(Math.max(Math.sqrt(100 / count), 0.08), 1);
+  // Lines that would cover the canvas are paler, so that they do not merge into a surface. So are
+  // those that only pass by.
+  const lengthOf = ({ points }) =>
+    Math.min(Math.hypot(points[0].x - points[3].x, points[0].y - points[3].y), width);
+  const paleness = (some) => {
+    const cover = some.reduce((sum, curve) => sum + lengthOf(curve), 0) / (width * height);
+    return Math.min(Math.max((0.06 / cover) ** 0.6, 0.03), 1);
+  };
   const endsInSight = ({ points }) => inSight(points[0]) || inSight(points[3]);
-  const [front, back] = [paleness(inFront.filter(endsInSight).length), paleness(curves.length)];
+  const [front, back] = [paleness(inFront.filter(endsInSight)), paleness(curves)];
   for (const curve of [...curves.filter(({ link }) => isFaded(link)), ...inFront]) {
     const { link } = curve;
     const alpha = isFaded(link) ? FADED * back : endsInSight(curve) ? front : back;
@@ -67,7 +73,7 @@ export function draw(canvas, { nodes, links, chosen, marked }, view) {
   const allTyped = drawTypes(context, typed, circles);
   for (const circle of circles) {
     context.globalAlpha = isFaded(circle.node) ? 0.35 : 1;
-    drawCircle(context, circle, circle.node === chosen && text);
+    drawCircle(context, circle, circle.node === chosen ? text : circle.node === origin && accent);
     if (circle.radius < CAPTION_RADIUS_PX_MIN) omitted.add("captions");
     else if (!drawCaption(context, circle)) omitted.add("whole captions");
     if (CHANGE_STYLES[circle.node.change]?.sign) drawChange(context, circle, { text, panel });
@@ -183,6 +189,8 @@ function drawCircle(context, { node, x, y, radius }, ringColour) {
   context.fillStyle = node.colour;
   context.fill();
   if (!ringColour) return;
+  context.beginPath();
+  context.arc(x, y, radius + 3.5, 0, 2 * Math.PI);
   Object.assign(context, { lineWidth: 3, strokeStyle: ringColour });
   context.stroke();
 }

@@ -4,7 +4,8 @@
 import { button, h } from "../common/dom.js";
 import { valueView } from "../common/value_view.js";
 import { COLOURS, SIZES, setStyle, styleOf, swatch } from "./label_styles.js";
-import { numberOf } from "./property_styles.js";
+import { coordinatesOf } from "./ordered_layouts.js";
+import { numberOf, suitsScale } from "./property_styles.js";
 
 const labelsOf = (node) => (node.labels.length ? node.labels : [""]);
 
@@ -38,26 +39,29 @@ export function overview(model, { counts, editStyle, restyle }) {
   ];
 }
 
-/** The choice of properties for the colours and sizes of all nodes, with a legend. */
+/** The choice of the layout, and of properties for colours and sizes, with a legend. */
 function propertyChoices(model, restyle) {
-  const select = (title, field, fits) => {
-    const ofNode = (node) => Object.keys(node.properties).filter((key) => fits(node, key));
-    const keys = [...new Set(["", model[field], ...model.drawnNodes.flatMap(ofNode)])].sort();
-    const onchange = ({ target }) => {
-      const details = target.closest("aside");
-      model[field] = target.value;
-      restyle();
-      details.querySelector(`[name=${field}]`).focus();
-    };
-    const option = (key) =>
-      h("option", { value: key, selected: key === model[field] }, key || "(label)");
+  const nodes = model.drawnNodes;
+  const onchange = ({ target }) => {
+    const details = target.closest("aside");
+    model[target.name] = target.type === "checkbox" ? target.checked : target.value;
+    if (target.name === "colourKey") model.isScale = suitsScale(nodes, target.value);
+    restyle();
+    details.querySelector(`[name=${target.name}]`).focus();
+  };
+  const select = (title, name, values) => {
+    const option = (value) =>
+      h("option", { value, selected: value === model[name] }, value || "(label)");
     return h(
       "label",
       { class: "by" },
       title,
-      h("select", { name: field, onchange }, keys.map(option)),
+      h("select", { name, onchange }, [...new Set([...values, model[name]])].map(option)),
     );
   };
+  const keys = [...new Set(nodes.flatMap((node) => Object.keys(node.properties)))].sort();
+  const numeric = keys.filter((key) => nodes.some((node) => !Number.isNaN(numberOf(node, key))));
+  const scale = h("input", { type: "checkbox", name: "isScale", checked: model.isScale, onchange });
   const legend = model.legend.map(({ name, colour, count }) => {
     const dot = h("i", { class: "swatch" });
     dot.style.background = colour;
@@ -70,8 +74,15 @@ function propertyChoices(model, restyle) {
     );
   });
   return [
-    select("Size by", "sizeKey", (node, key) => !Number.isNaN(numberOf(node, key))),
-    select("Colour by", "colourKey", () => true),
+    select("Layout", "layout", [
+      "automatic",
+      "network",
+      "layers",
+      ...(nodes.some(coordinatesOf) ? ["coordinates"] : []),
+    ]),
+    select("Size by", "sizeKey", ["", ...numeric]),
+    select("Colour by", "colourKey", ["", ...keys]),
+    numeric.includes(model.colourKey) && h("label", { class: "switch" }, scale, "As a scale"),
     legend,
   ];
 }
@@ -126,18 +137,20 @@ export function styleEditor(label, nodes, { hide, close }) {
   ];
 }
 
-/** The labels or the type of a node or relationship, `buttons`, and its properties. */
-export function entityDetails(entity, buttons) {
+/** The labels or the type of a node or relationship, `actions`, and its properties. */
+export function entityDetails(entity, actions, editButton = (_key, _value) => null) {
   const kinds = entity.labels
     ? entity.labels.map((label) => h("span", { class: "kind" }, swatch(label), label))
     : [h("span", { class: "kind" }, entity.type)];
   const rows = Object.entries(entity.properties)
     .sort(([a], [b]) => a.localeCompare(b))
-    .map(([key, value]) => h("div", {}, h("dt", {}, key), h("dd", {}, valueView(value))));
+    .map(([key, value]) =>
+      h("div", {}, h("dt", {}, key), h("dd", {}, valueView(value), editButton(key, value))),
+    );
   return [
     h("h3", {}, entity.caption ?? `${entity.source.caption} → ${entity.target.caption}`),
     h("p", {}, kinds),
-    buttons.length > 0 && h("div", { class: "bar" }, buttons),
+    actions,
     h("dl", { class: "properties" }, rows),
     h("p", { class: "faint advice" }, `Element id: ${entity.id}`),
   ];

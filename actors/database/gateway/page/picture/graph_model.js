@@ -1,6 +1,10 @@
 // The nodes and relationships that a picture was given, and which of them it draws.
+//
+// The user's steps lie on top of what was given. The picture is computed from both, so a step is
+// undone by taking it off the list.
 
 import { text } from "../client/values.js";
+import { folded, wordsOf } from "../common/words.js";
 import {
   CHANGE_STYLES,
   COLOURS,
@@ -16,11 +20,26 @@ import { colourBy, sizeBy } from "./property_styles.js";
 export const NODES_MAX = 5_000;
 export const LINKS_MAX = 100_000;
 
+/**
+ * @typedef {object} Step
+ * @property {string} title
+ * @property {any[]} [nodes] what it adds to the picture
+ * @property {any[]} [links]
+ * @property {any[]} [hides]
+ * @property {boolean} [clears] whether it takes away all that was there
+ * @property {import("../graph/statements.js").Statement[]} [statements] what it has run
+ * @property {any} [expansion] whose neighbours it has fetched, and how many
+ * @property {any} [paths] what it has found out about the paths that it adds
+ */
+
 export class GraphModel {
-  nodes = new Map(); // all that were given, by element id
-  links = new Map();
-  otherLinks = new Map(); // relationships among the drawn nodes that no query returned
-  hidden = new Set(); // the nodes that the user has hidden
+  #known = { Node: new Map(), Relationship: new Map() }; // one object for each element id
+
+  nodes = new Set(); // all that were given
+  links = new Set();
+  /** @type {Step[]} */
+  steps = [];
+  otherLinks = []; // relationships among the drawn nodes that no query returned
   // How many nodes are drawn, besides those that the user asked for. A small window has room for
   // fewer captions.
   limit = innerWidth * innerHeight < 600_000 ? 100 : 300;
@@ -28,33 +47,87 @@ export class GraphModel {
   // The properties that decide on colours and sizes in place of the labels' styles, if any.
   colourKey = "";
   sizeKey = "";
+  isScale = false; // whether the numbers of `colourKey` are amounts, and not names of groups
+  layout = "automatic";
 
   legend = []; // of the colours of `colourKey`
+  allNodes = new Set(); // given or added by a step, whether drawn or not
+  allLinks = new Set();
+  hidden = new Set();
   drawnNodes = [];
   drawnLinks = [];
 
-  /** Takes in the nodes and relationships of rows. `asked`: they are drawn beyond the limit. */
-  add(rows, { asked = false, links = this.links } = {}) {
+  /** The nodes and relationships of rows. If the rows are fresh, known ones get their values. */
+  entitiesOf(rows, areFresh = true) {
+    const found = { Node: new Set(), Relationship: new Set() };
     const visit = ({ $type: type, _value: value }) => {
-      if (type === "Node") {
-        if (!this.nodes.has(value._element_id)) this.nodes.set(value._element_id, nodeOf(value));
-        this.nodes.get(value._element_id).asked ||= asked;
-      } else if (type === "Relationship") {
-        if (!links.has(value._element_id)) links.set(value._element_id, linkOf(value));
+      if (type === "Node" || type === "Relationship") {
+        const known = this.#known[type];
+        const read = (type === "Node" ? nodeOf : linkOf)(value);
+        const entity = known.get(read.id) ?? read;
+        known.set(entity.id, areFresh ? Object.assign(entity, read) : entity);
+        found[type].add(entity);
       } else if (type === "List" || type === "Path") value.forEach(visit);
       else if (type === "Map") Object.values(value).forEach(visit);
     };
     for (const row of rows) row.forEach(visit);
+    return { nodes: [...found.Node], links: [...found.Relationship] };
+  }
+
+  /** Takes in the nodes and relationships of rows. */
+  add(rows) {
+    const { nodes, links } = this.entitiesOf(rows, false);
+    for (const node of nodes) this.nodes.add(node);
+    for (const link of links) this.links.add(link);
+  }
+
+  get isCleared() {
+    return this.steps.some((step) => step.clears);
+  }
+
+  /** The steps since the picture was last cleared. */
+  get currentSteps() {
+    return this.steps.slice(this.steps.findLastIndex((step) => step.clears) + 1);
+  }
+
+  /** The layout to draw. A picture of nothing but paths reads best in layers. */
+  get drawnLayout() {
+    if (this.layout !== "automatic") return this.layout;
+    const last = this.currentSteps.findLast((step) => !step.hides);
+    return last?.paths && this.drawnNodes.every((node) => last.nodes.includes(node))
+      ? "layers"
+      : "network";
+  }
+
+  get isFull() {
+    return this.drawnNodes.length >= NODES_MAX || this.drawnLinks.length >= LINKS_MAX;
+  }
+
+  #applySteps() {
+    const [nodes, links] = this.isCleared ? [[], []] : [[...this.nodes], [...this.links]];
+    const steps = this.currentSteps;
+    const added = steps.flatMap((step) => step.nodes ?? []);
+    this.allNodes = new Set([...nodes, ...added]);
+    this.allLinks = new Set([...links, ...steps.flatMap((step) => step.links ?? [])]);
+    this.hidden = new Set();
+    for (const step of steps) {
+      for (const node of step.nodes ?? []) this.hidden.delete(node);
+      for (const node of step.hides ?? []) this.hidden.add(node);
+    }
+    // In a full picture, the nodes of the latest steps take the places of others.
+    const wanted = new Set([
+      ...steps.toReversed().flatMap((step) => step.nodes ?? []),
+      ...nodes.slice(0, this.limit),
+    ]);
+    const drawn = new Set([...wanted].filter((node) => !this.hidden.has(node)).slice(0, NODES_MAX));
+    this.drawnNodes = [...this.allNodes].filter((node) => drawn.has(node));
   }
 
   /** Computes `drawnNodes` and `drawnLinks`, and how each node looks. */
   update() {
-    this.drawnNodes = [...this.nodes.values()]
-      .filter((node, index) => (index < this.limit || node.asked) && !this.hidden.has(node))
-      .slice(0, NODES_MAX);
+    this.#applySteps();
     const drawn = new Map(this.drawnNodes.map((node) => [node.id, node]));
-    const others = [...this.otherLinks.values()].filter((link) => !this.links.has(link.id));
-    this.drawnLinks = [...this.links.values(), ...others]
+    this.drawnLinks = [...new Set([...this.allLinks, ...this.otherLinks])]
       .filter((link) => drawn.has(link.start) && drawn.has(link.end))
       .slice(0, LINKS_MAX);
     for (const node of this.drawnNodes) node.degree = 0;
@@ -64,7 +137,7 @@ export class GraphModel {
       if (!bundles.has(pair)) bundles.set(pair, []);
       link.bundle = bundles.get(pair);
       link.lane = link.bundle.push(link) - 1;
-      link.isOther = !this.links.has(link.id);
+      link.isOther = !this.allLinks.has(link);
       [link.source, link.target] = [drawn.get(link.start), drawn.get(link.end)];
       link.source.degree += 1;
       link.target.degree += 1;
@@ -84,26 +157,29 @@ export class GraphModel {
         node.caption = captions[index];
       });
     }
-    this.legend = this.colourKey ? colourBy(this.drawnNodes, this.colourKey) : [];
+    this.legend = this.colourKey ? colourBy(this.drawnNodes, this.colourKey, this.isScale) : [];
     if (this.sizeKey) sizeBy(this.drawnNodes, this.sizeKey);
   }
 
-  /** The given relationships of which one end, or both, were not given. */
+  /** How many relationships have an end that is not there, and the ids of those ends. */
   looseLinks() {
-    const isLoose = (link) => !this.nodes.has(link.start) || !this.nodes.has(link.end);
-    return [...this.links.values()].filter(isLoose);
+    const isMissing = (id) => !this.allNodes.has(this.#known.Node.get(id));
+    const missing = [...this.allLinks].map((link) => [link.start, link.end].filter(isMissing));
+    return {
+      count: missing.filter((ends) => ends.length).length,
+      ends: [...new Set(missing.flat())],
+    };
   }
 
-  /** The drawn nodes with this text in a label or a property, other than a list of numbers. */
-  search(words) {
-    const wanted = words.trim().toLowerCase();
+  /** The drawn nodes with all these words in labels or properties, other than lists of numbers. */
+  search(typed) {
+    const words = wordsOf(typed);
     const isEmbedding = ({ $type, _value }) =>
       $type === "Vector" || ($type === "List" && _value[0]?.$type === "Float");
     return this.drawnNodes.filter((node) => {
       const values = Object.values(node.properties).filter((value) => !isEmbedding(value));
-      return [...node.labels, ...values.map(text)].some((line) =>
-        line.toLowerCase().includes(wanted),
-      );
+      const all = folded([...node.labels, ...values.map(text)].join(" "));
+      return words.every((word) => all.includes(word));
     });
   }
 }

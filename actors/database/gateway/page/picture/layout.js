@@ -1,6 +1,6 @@
 // Places the nodes of a picture so that they fill a rectangle and never overlap.
 //
-// 1. Each connected component gets a part of the rectangle, by its number of nodes.
+// 1. Each connected component gets a part of the rectangle, by its number of nodes, with a margin.
 // 2. Within a component, distances in the picture are made to resemble distances in the graph
 //    (Zheng, Pawar and Goodman, "Graph Drawing by Stochastic Gradient Descent").
 // 3. The component is stretched over its part, and evened out as far as its nodes need room.
@@ -18,6 +18,8 @@ const CAREFUL_LINKS_MAX = 200;
 // How many pairs of nodes step 2 may move in all, and in how many rounds at least and at most.
 const PAIR_MOVES = 20e6;
 const ROUNDS = [6, 60];
+// More nodes have no room for captions, so they shrink further, and their relationships show.
+const CAPTIONED_NODES_MAX = 400;
 const STRETCH_MAX = 3; // how much more one axis is stretched than the other
 
 /**
@@ -29,21 +31,26 @@ export function* arrange(nodes, links, width, height) {
   if (!places.length) return places;
   const neighbours = neighbourLists(places.length, links);
   const box = boxFor(places, width, height);
-  for (const [members, part] of divide(components(neighbours), box)) {
+  const cell = Math.sqrt((box.width * box.height) / places.length);
+  const groups = components(neighbours);
+  const parts = new Map(); // the box that each place stays in
+  for (const [members, whole] of divide(groups, box)) {
+    const own = members.map((member) => places[member]);
+    const part = groups.length > 1 ? withMargin(whole, own, cell) : whole;
+    for (const place of own) parts.set(place, part);
     const points = yield* stressLayout(members, neighbours);
     turn(points, part);
     mirrorLike(
       points,
       members.map((member) => nodes[member]),
     );
-    const own = members.map((member) => places[member]);
     spread(points, own, part);
   }
-  const wanted = Math.min(0.6 * Math.sqrt((box.width * box.height) / places.length), 130);
+  const wanted = Math.min((places.length > CAPTIONED_NODES_MAX ? 0.3 : 0.6) * cell, 130);
   for (let round = 0; round < 40; round += 1) {
     if (links.length <= CAREFUL_LINKS_MAX && round < 30) stepOffLinks(places, links);
     pushApart(places, wanted);
-    for (const place of places) keepInside(place, box);
+    for (const place of places) keepInside(place, parts.get(place));
     yield;
   }
   separate(places);
@@ -73,22 +80,34 @@ export function separate(places) {
 
 const distance = (a, b) => Math.hypot(a.x - b.x, a.y - b.y);
 const sum = (items, of) => items.reduce((total, item, index) => total + of(item, index), 0);
-const largestRadius = (places) => Math.max(...places.map((place) => place.radius));
+export const largestRadius = (places) => Math.max(...places.map((place) => place.radius));
 
 /** A box in the shape of the canvas. As nodes get many, the room between them shrinks first. */
 function boxFor(places, width, height) {
   const squares = sum(places, ({ radius }) => (2 * radius) ** 2);
   const scaleAt = (spacing) => Math.sqrt((width * height) / squares) / spacing;
-  const scale = Math.max(
-    Math.min(scaleAt(2.5), SCALE_MAX),
-    Math.min(scaleAt(1.75), 0.85),
-    Math.min(scaleAt(1.32), 0.55),
-    scaleAt(5), // a handful of nodes stays together
-  );
+  const scale =
+    places.length > CAPTIONED_NODES_MAX
+      ? scaleAt(3.5)
+      : Math.max(
+          Math.min(scaleAt(2.5), SCALE_MAX),
+          Math.min(scaleAt(1.75), 0.85),
+          Math.min(scaleAt(1.32), 0.55),
+          scaleAt(5), // a handful of nodes stays together
+        );
   return { x: 0, y: 0, width: width / scale, height: height / scale };
 }
 
-function neighbourLists(count, links) {
+/** A box without a margin of up to two cells, as far as its places can spare the room. */
+function withMargin(box, places, cell) {
+  const needed = sum(places, ({ radius }) => (2 * radius + 2 * GAP) ** 2);
+  const share = Math.min(Math.max(Math.sqrt(needed / (box.width * box.height)), 0.72), 1);
+  const inner = (side) =>
+    Math.max(side * share, side - (places.length > CAREFUL_NODES_MAX ? 4 : 2) * cell);
+  return { ...box, width: inner(box.width), height: inner(box.height) };
+}
+
+export function neighbourLists(count, links) {
   const sets = Array.from({ length: count }, () => new Set());
   for (const [a, b] of links) {
     sets[a].add(b);
@@ -98,7 +117,7 @@ function neighbourLists(count, links) {
 }
 
 /** The connected components as lists of indexes, the largest first. */
-function components(neighbours) {
+export function components(neighbours) {
   const seen = new Set();
   const found = [];
   for (const start of neighbours.keys()) {
@@ -232,17 +251,20 @@ function spread(points, places, box) {
     point.y = box.y + (point.y - down.middle) * Math.min(high, wide * STRETCH_MAX);
   }
   evenOut([...points], box);
-  const isCrowded = (place) =>
-    places.some((other) => other !== place && distance(place, other) < Math.min(cell / 2, 100));
-  for (const share of points.length > CAREFUL_NODES_MAX ? [1] : [0, 0.2, 0.4, 0.6, 0.8, 1]) {
+  const least = Math.min(cell / 2, points.length > CAPTIONED_NODES_MAX ? 40 : 100);
+  for (const share of [0, 0.2, 0.4, 0.6, 0.8, 1]) {
     points.forEach(({ x, y, even }, index) => {
       Object.assign(places[index], { x: x + (even.x - x) * share, y: y + (even.y - y) * share });
     });
-    if (share === 1 || places.filter(isCrowded).length <= places.length / 5) return;
+    const grid = new Grid(least);
+    for (const place of places) grid.add(place);
+    const isCrowded = (place) =>
+      grid.near(place).some((other) => other !== place && distance(place, other) < least);
+    if (places.filter(isCrowded).length <= places.length / 5) return;
   }
 }
 
-function range(points, axis) {
+export function range(points, axis) {
   const values = points.map((point) => point[axis]);
   const [low, high] = [Math.min(...values), Math.max(...values)];
   return { middle: (low + high) / 2, size: Math.max(high - low, 1e-6) };
@@ -300,8 +322,8 @@ function pushApart(places, wanted) {
 
 function keepInside(place, box) {
   const [x, y] = [box.width, box.height].map((side) => Math.max(side / 2 - place.radius, 0));
-  place.x = Math.min(Math.max(place.x, -x), x);
-  place.y = Math.min(Math.max(place.y, -y), y);
+  place.x = Math.min(Math.max(place.x, box.x - x), box.x + x);
+  place.y = Math.min(Math.max(place.y, box.y - y), box.y + y);
 }
 
 /** Finds the points near a point without looking at all. */

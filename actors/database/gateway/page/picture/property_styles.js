@@ -31,18 +31,33 @@ export function sizeBy(nodes, key) {
   for (const node of nodes) node.radius = Math.sqrt(RADIUS_MIN ** 2 + range * (share(node) || 0));
 }
 
+/** Whether a property looks like an amount. Integers that often repeat rather name groups. */
+export function suitsScale(nodes, key) {
+  const having = nodes.filter((node) => !Number.isNaN(numberOf(node, key)));
+  const distinct = new Set(having.map((node) => numberOf(node, key))).size;
+  return (
+    having.some((node) => propertyOf(node, key).$type === "Float") ||
+    distinct > Math.min(2 * Math.sqrt(having.length), 0.7 * having.length)
+  );
+}
+
 /**
- * Colours nodes by a property: Floats on a scale, and each other value by itself. A node without it
+ * Colours nodes by a property: numbers on a scale, or else each value by itself. A node without it
  * is grey. Returns the legend, with {name, colour, count} for the most frequent values.
  */
-export function colourBy(nodes, key) {
+export function colourBy(nodes, key, isScale) {
   for (const node of nodes) node.colour = COLOURS.grey;
   const having = nodes.filter((node) => propertyOf(node, key));
-  if (having.some((node) => propertyOf(node, key).$type === "Float")) {
+  if (isScale && having.some((node) => !Number.isNaN(numberOf(node, key)))) {
     const { low, high, share } = scaleOf(having, key);
-    const shade = (part) => `hsl(${215 + 155 * part} 60% 44%)`;
+    const shade = (part) => `oklch(55% ${0.11 + 0.07 * part} ${235 + 160 * part})`;
     for (const node of having) if (share(node) >= 0) node.colour = shade(share(node));
-    return [low, high].map((end, part) => ({ name: end.toPrecision(3), colour: shade(part) }));
+    const digits =
+      high - low >= 100 ? { maximumFractionDigits: 0 } : { maximumSignificantDigits: 6 };
+    return (low < high ? [0, 0.5, 1] : [0]).map((part) => ({
+      name: (low + part * (high - low)).toLocaleString(undefined, digits),
+      colour: shade(part),
+    }));
   }
   const groups = [...Map.groupBy(having, (node) => text(propertyOf(node, key)))];
   return groups

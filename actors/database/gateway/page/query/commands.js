@@ -24,6 +24,8 @@ const KEYS = [
   ["Tab", "Takes the offered completion."],
   ["Click on a node", "Shows its properties, and buttons for its neighbours and to hide it."],
   ["Double-click on a node", "Fetches its neighbours."],
+  ["Shift-click on a second node", "Offers the shortest paths between the two."],
+  ["Ctrl-Z in a picture", "Undoes the last step."],
   ["Wheel", "Zooms a picture that has been clicked."],
   ["Escape", "Leaves the full screen."],
 ];
@@ -80,7 +82,12 @@ async function parameters(text, state, signal) {
     await readAll("RETURN 1", map._value, { signal });
     state.parameters = { ...state.parameters, ...map._value };
   }
-  const rows = Object.entries(state.parameters).map(([name, value]) => [
+  return parameterTable(state.parameters);
+}
+
+/** A table of typed parameters. */
+export function parameterTable(values) {
+  const rows = Object.entries(values).map(([name, value]) => [
     h("code", {}, `$${quoted(name)}`),
     valueView(value),
   ]);

@@ -8,11 +8,12 @@ import { session } from "../client/session.js";
 import { counted, shorten } from "../client/values.js";
 import { askForName } from "../common/dialogs.js";
 import { button, fill, h } from "../common/dom.js";
-import { runCommand } from "./commands.js";
+import { parameterTable, runCommand } from "./commands.js";
 import { Editor } from "./editor.js";
 import { EXAMPLE, QUERIES } from "./example.js";
 import { indexOf, offsetIn } from "./mistakes.js";
 import { resultView } from "./result_view.js";
+import { showLink, takeSharedQuery } from "./sharing.js";
 import { Sidebar } from "./sidebar.js";
 
 // Older frames are removed, because each holds its rows in memory.
@@ -42,6 +43,7 @@ export class QueryView {
     this.history = h("select", { "aria-label": "Earlier queries", onchange: () => this.#recall() });
     this.settings = h("span", { class: "faint" });
     this.results = h("div", { class: "results" });
+    this.shared = h("div");
     this.start = h("div");
     const save = button("Save", () => this.#save(), { title: "Keep this query in the browser" });
     const bar = h(
@@ -50,6 +52,7 @@ export class QueryView {
       this.runButton,
       this.stopButton,
       save,
+      button("Share", () => this.#share(), { title: "Make a link to this query" }),
       this.history,
       this.settings,
     );
@@ -61,6 +64,7 @@ export class QueryView {
         "div",
         { class: "view" },
         h("div", { class: "card" }, this.editor.element, bar),
+        this.shared,
         this.start,
         this.results,
       ),
@@ -70,7 +74,38 @@ export class QueryView {
 
   async shown() {
     this.editor.area.focus();
-    await this.#refresh();
+    try {
+      this.#receive(takeSharedQuery());
+    } finally {
+      await this.#refresh();
+    }
+  }
+
+  /** Puts the query of a link into the editor, and shows the parameters with which it would run. */
+  #receive(shared) {
+    if (!shared) return;
+    const table = Object.keys(shared.parameters).length > 0 && parameterTable(shared.parameters);
+    if (this.editor.text.trim()) this.editor.remember(this.editor.text.trim());
+    this.#listHistory();
+    this.#edit(shared.text);
+    this.#state.parameters = { ...this.#state.parameters, ...shared.parameters };
+    const advice = "Read it before you press Run: it runs with your rights.";
+    fill(
+      this.shared,
+      h(
+        "div",
+        { class: "card" },
+        h("h2", {}, "This query has not been run"),
+        h("p", {}, advice),
+        table,
+      ),
+    );
+  }
+
+  #share() {
+    const query = this.editor.text.trim();
+    if (query) showLink(query, this.#state.parameters);
+    else this.editor.area.focus();
   }
 
   /** Brings the sidebar up to date, and offers the example graph or its queries. */
@@ -132,6 +167,7 @@ export class QueryView {
     this.editor.remember(text.trim());
     this.#listHistory();
     this.#setBusy(true);
+    fill(this.shared);
     const [used, badges] = [new Set(), h("span", { class: "databases" })];
     const body = this.#newFrame(text.trim(), badges, running);
     for (const [index, statement] of all.entries()) {

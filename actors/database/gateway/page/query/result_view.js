@@ -1,9 +1,10 @@
-// One result: as a graph, a table, JSON or a plan, with what is known of it, and files to save.
+// One result: as a graph, a table, a chart, JSON or a plan, with what is known of it, and files to save.
 
 import { counted } from "../client/values.js";
 import { button, fill, fullScreenButton, h, tabs } from "../common/dom.js";
 import { resultTable } from "../common/table.js";
-import { GraphPanel } from "../picture/graph_panel.js";
+import { Explorer } from "../graph/explorer.js";
+import { CHART_ROWS_MAX, chartColumns, chartView } from "./chart.js";
 import { json, save } from "./export.js";
 import { planTree } from "./plan.js";
 
@@ -24,10 +25,12 @@ export async function resultView(result, milliseconds, signal, database) {
   });
   const panel = graphOf(result, database, showStatus);
   const plan = result.summary?.profiledQueryPlan ?? result.summary?.queryPlan;
+  const columns = chartColumns(result);
   const views = {
     ...(plan && { Plan: () => planTree(plan) }),
     ...(panel.size && { Graph: () => panel.element }),
     ...(result.fields.length && { Table: () => resultTable(result, showStatus) }),
+    ...(columns && { Chart: () => chartOf(result, columns, showStatus) }),
     ...(result.fields.length && { JSON: () => jsonView(result, showStatus) }),
   };
   showStatus();
@@ -84,10 +87,20 @@ function graphOf(result, database, onRead) {
     const text = `The picture is of the first ${counted(given, "row")}, and the result has more.`;
     return exist ? { text, load: canRead ? load : undefined } : null;
   };
-  const panel = new GraphPanel({ remainder, database });
+  const panel = new Explorer(database, { remainder });
   give(ROWS_AT_FIRST);
   if (panel.size) panel.show();
   return panel;
+}
+
+function chartOf(result, columns, onRead) {
+  const element = h("div", { class: "rows", "aria-busy": "true" });
+  result.read(CHART_ROWS_MAX + 1).finally(() => {
+    fill(element, chartView(result, columns));
+    element.ariaBusy = null;
+    onRead();
+  });
+  return element;
 }
 
 function jsonView(result, onRead) {

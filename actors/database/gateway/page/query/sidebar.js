@@ -3,16 +3,16 @@
 import { catalog } from "../client/catalog.js";
 import { labelQuery, quoted, typeQuery } from "../client/cypher.js";
 import { confirmed } from "../common/dialogs.js";
-import { button, fill, h } from "../common/dom.js";
+import { button, download, fill, h } from "../common/dom.js";
 import { loadList, storeList } from "../common/storage.js";
 import { swatch } from "../picture/label_styles.js";
+import { isSaved, withImported } from "./sharing.js";
 
 // A longer list shows so many entries, and a button for all.
 const ENTRIES_AT_FIRST = 15;
 const roomy = matchMedia("(min-width: 1100px)");
 
-const savedQueries = () =>
-  loadList("saved", (saved) => typeof saved?.name === "string" && typeof saved.query === "string");
+const savedQueries = () => loadList("saved", isSaved);
 
 export class Sidebar {
   #unfolded = new Set(); // the titles of the lists that show all their entries
@@ -55,14 +55,20 @@ export class Sidebar {
       this.#list("Relationships", catalog.relationshipCount, [...catalog.types], ([type, number]) =>
         entry(name(type), typeQuery(type), number),
       ),
-      this.#list("Saved queries", null, savedQueries(), (saved) => this.#savedEntry(saved)),
+      this.#list(
+        "Saved queries",
+        null,
+        savedQueries(),
+        (saved) => this.#savedEntry(saved),
+        this.#transferButtons(),
+      ),
       this.#list("Property keys", null, catalog.keys, (key) =>
         button(key, () => this.run(keyQuery(key)), { class: "kind" }),
       ),
     );
   }
 
-  #list(title, total, items, entryOf) {
+  #list(title, total, items, entryOf, footer = null) {
     const shown = this.#unfolded.has(title) ? items : items.slice(0, ENTRIES_AT_FIRST);
     const unfold = () => {
       this.#unfolded.add(title);
@@ -76,6 +82,28 @@ export class Sidebar {
       !items.length && !total && h("p", { class: "faint" }, "None"),
       shown.length < items.length &&
         button(`Show all ${items.length.toLocaleString()}`, unfold, { class: "link" }),
+      footer,
+    );
+  }
+
+  #transferButtons() {
+    const save = () =>
+      download(
+        "saved-queries.json",
+        new Blob([JSON.stringify(savedQueries(), null, 2)], { type: "application/json" }),
+      );
+    const load = () => {
+      const onchange = async () => this.#store(await withImported(savedQueries(), picker.files[0]));
+      const picker = h("input", { type: "file", accept: ".json", onchange });
+      picker.click();
+    };
+    const link = (title, action) =>
+      button(title, action, { class: "link", "aria-label": `${title} queries` });
+    return h(
+      "div",
+      { class: "bar" },
+      savedQueries().length > 0 && link("Export", save),
+      link("Import", load),
     );
   }
 

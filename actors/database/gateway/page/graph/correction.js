@@ -1,0 +1,103 @@
+// Corrects one property of a node or relationship, and keeps its type.
+//
+// One statement compares the stored value with the one that the user saw, and sets the new one.
+// Such a statement is serializable, so it never overwrites what somebody else has written meanwhile.
+
+import { finished, readAll } from "../client/api.js";
+import { quoted } from "../client/cypher.js";
+import { isInteger, shorten, text } from "../client/values.js";
+import { askToPerform } from "../common/dialogs.js";
+import { h } from "../common/dom.js";
+
+// A list or a map gets a field for each item, up to so many.
+const ITEMS_MAX = 30;
+const hasOffset = (line) => /:.*(Z|[+-]\d\d:\d\d(:\d\d)?)$/.test(line);
+const isFloat = (line) =>
+  /^(NaN|-?Infinity)$/.test(line) || (/^[\d.e+-]+$/i.test(line) && Number.isFinite(Number(line)));
+// The server reads the other types, and says what is wrong. It would take a missing zone for UTC.
+const FORMS = {
+  Integer: [isInteger, "a whole number of 64 bits, such as 42"],
+  Float: [isFloat, "a number, such as 4.2"],
+  Time: [hasOffset, "a time with an offset, such as 12:30+01:00"],
+  OffsetDateTime: [hasOffset, "a time with an offset, such as 2026-01-31T12:30+01:00"],
+  ZonedDateTime: [
+    (line) => line.endsWith("]"),
+    "a time with a zone, such as 2026-01-31T12:30[Europe/Paris]",
+  ],
+};
+
+/** Whether the dialog has fields for a typed value. */
+export function isCorrectable({ $type, _value }) {
+  if ($type !== "List" && $type !== "Map") return ["string", "boolean"].includes(typeof _value);
+  const items = Object.values(_value);
+  return items.length > 0 && items.length <= ITEMS_MAX && items.every(isCorrectable);
+}
+
+/** The fields for a typed value. `read()` returns what they hold, or raises an error for the user. */
+function fieldsOf(name, { $type, _value }) {
+  if ($type === "List" || $type === "Map") {
+    const parts = Object.entries(_value).map(([key, item]) => ({
+      key,
+      ...fieldsOf(`${name}[${key}]`, item),
+    }));
+    const items = () =>
+      $type === "List"
+        ? parts.map((part) => part.read())
+        : Object.fromEntries(parts.map((part) => [part.key, part.read()]));
+    return {
+      elements: parts.map((part) => part.elements),
+      read: () => ({ $type, _value: items() }),
+    };
+  }
+  const isLong = $type === "String" && /[\r\n]|.{60}/.test(_value);
+  const input =
+    $type === "Boolean"
+      ? h("select", {}, h("option", {}, "true"), h("option", {}, "false"))
+      : isLong
+        ? h("textarea", { rows: 6 })
+        : h("input");
+  input.value = String(_value);
+  const content = () => {
+    if ($type === "Boolean") return input.value === "true";
+    // A text area turns the line ends of Windows into plain ones.
+    if ($type === "String")
+      return _value.includes("\r\n") ? input.value.replaceAll("\n", "\r\n") : input.value;
+    const [isValid, form] = FORMS[$type] ?? [];
+    if (isValid?.(input.value.trim()) === false)
+      throw new Error(`Nothing was saved: ${name} must be ${form}.`);
+    return input.value.trim();
+  };
+  return {
+    elements: h("label", { class: "field" }, `${name} (${$type})`, input),
+    read: () => ({ $type, _value: content() }),
+  };
+}
+
+/** Asks for a new value and saves it. Afterwards, `entity` has the properties that were last read. */
+export function correct(entity, key, database) {
+  const { id } = entity;
+  const match = `MATCH ${entity.labels ? "(e)" : "()-[e]->()"} WHERE elementId(e) = $id`;
+  const stored = `e.${quoted(key)}`;
+  // NaN is the one value that differs from itself.
+  const isUnchanged = `valueType(${stored}) = valueType($old) AND (${stored} = $old OR ${stored} <> ${stored} AND $old <> $old)`;
+  const old = entity.properties[key];
+  const { elements, read } = fieldsOf(key, old);
+  const save = async () => {
+    const statement = `${match} AND ${isUnchanged} SET ${stored} = $value RETURN e`;
+    const { rows } = await finished(statement, { id, old, value: read() }, { database });
+    const [row] = rows.length ? rows : await readAll(`${match} RETURN e`, { id }, { database });
+    if (!row)
+      throw new Error(
+        `Nothing was saved: this ${entity.labels ? "node" : "relationship"} has been deleted meanwhile.`,
+      );
+    entity.properties = row[0]._value._properties;
+    if (rows.length) return;
+    const change = Object.hasOwn(entity.properties, key)
+      ? `changed to ${shorten(text(entity.properties[key]), 200)}`
+      : "removed";
+    throw new Error(
+      `Nothing was saved: ${key} has meanwhile been ${change}. Cancel, and look at it again.`,
+    );
+  };
+  return askToPerform(`Correct ${entity.caption ?? entity.type}`, elements, "Save", save);
+}

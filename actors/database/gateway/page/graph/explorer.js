@@ -1,0 +1,279 @@
+// A picture that can ask its database: it finds nodes, expands them, looks for paths, and corrects
+// values. Whatever adds to the picture is a step of the model, with the statements that it ran.
+
+import { ask, readAll } from "../client/api.js";
+import { catalog } from "../client/catalog.js";
+import { maySet } from "../client/session.js";
+import { counted, shorten } from "../client/values.js";
+import { button, h, linkButton } from "../common/dom.js";
+import { entityDetails } from "../picture/graph_inspector.js";
+import { LINKS_MAX, NODES_MAX } from "../picture/graph_model.js";
+import { GraphPanel } from "../picture/graph_panel.js";
+import { captionOf } from "../picture/label_styles.js";
+import { correct, isCorrectable } from "./correction.js";
+import * as statements from "./statements.js";
+import { DIRECTIONS, pathForm, pathReport, showSteps, wayList } from "./step_views.js";
+import { Suggestions } from "./suggestions.js";
+
+const NEIGHBOURS_AT_ONCE = 100;
+const OTHER_LINKS_AT_FIRST = 5_000;
+const PATHS_MAX = 50;
+const STEP_SECONDS_MAX = 60;
+
+export class Explorer extends GraphPanel {
+  #source; // its database, for the user may choose another one meanwhile
+  #others = { limit: OTHER_LINKS_AT_FIRST, left: 0 }; // `left`: how many were not fetched
+  #pathWay = { type: "", direction: "out" };
+  #ways = null; // the chosen node's list, so that its neighbours are counted once
+
+  /**
+   * @param {string} database
+   * @param {ConstructorParameters<typeof GraphPanel>[0]} options
+   */
+  constructor(database, options) {
+    super(options);
+    this.#source = { database, read: true, seconds: STEP_SECONDS_MAX };
+    Object.assign(this.search, { placeholder: "Find nodes", ariaLabel: "Find nodes" });
+    new Suggestions(this.search, database, (ids) => this.change(() => this.#addFound(ids)));
+    this.withOthers = h("input", {
+      type: "checkbox",
+      role: "switch",
+      onchange: () => this.change(),
+    });
+    const title = "Also draw the relationships among these nodes that the query did not return";
+    const clear = () =>
+      this.change(() => this.model.steps.push({ title: "Clear the picture", clears: true }));
+    this.stepsButton = button("Steps", () => showSteps(this.model.steps, database), {
+      title: "Show the steps and their Cypher",
+    });
+    this.undoButton.after(
+      this.stepsButton,
+      button("Clear", clear, { title: "Take all nodes out of the picture" }),
+      h("label", { class: "switch", title }, this.withOthers, "Other relationships"),
+    );
+  }
+
+  #rows({ text, parameters }) {
+    return readAll(text, parameters, this.#source);
+  }
+
+  #records({ text, parameters }) {
+    return ask(text, parameters, this.#source);
+  }
+
+  show(options) {
+    super.show(options);
+    this.stepsButton.disabled = !this.model.steps.length;
+  }
+
+  // ----------------------------------------------------------------- steps
+
+  async #addNodes(ids) {
+    const statement = statements.nodesById(ids);
+    const { nodes } = this.model.entitiesOf(await this.#rows(statement));
+    if (!nodes.length) throw new Error("These nodes are not in the database.");
+    const title = `Add ${nodes.length === 1 ? captionOf(nodes[0]) : counted(nodes.length, "node")}`;
+    this.model.steps.push({ title, nodes, statements: [statement] });
+    return nodes;
+  }
+
+  async #addFound(ids) {
+    const nodes = await this.#addNodes(ids);
+    this.model.update();
+    this.choose(nodes.length === 1 ? nodes[0] : null);
+  }
+
+  /** The latest expansion of each node by each way. */
+  get #expansions() {
+    const all = this.model.currentSteps.flatMap((step) => step.expansion ?? []);
+    return new Map(all.map((expansion) => [expansion.key, expansion]));
+  }
+
+  /** Fetches up to `more` further neighbours of a node, with their relationships to it. */
+  expand(node, way = {}, more = NEIGHBOURS_AT_ONCE) {
+    this.change(async () => {
+      const key = JSON.stringify([node.id, way]);
+      const limit = Math.min((this.#expansions.get(key)?.fetched ?? 0) + more, NODES_MAX);
+      const statement = statements.neighbours(node.id, way, limit);
+      const [rows, [{ total }]] = await Promise.all([
+        this.#rows(statement),
+        this.#records(statements.neighbourCount(node.id, way)),
+      ]);
+      const { nodes, links } = this.model.entitiesOf(rows);
+      const name =
+        shorten(node.caption, 30) +
+        (way.type ? ` by ${DIRECTIONS[way.direction]} ${way.type}` : "");
+      this.model.steps.push({
+        title: `Expand ${name}`,
+        nodes: nodes.filter((found) => !this.model.hidden.has(found)),
+        links,
+        statements: [statement],
+        expansion: { key, node, way, name, fetched: rows.length, total },
+      });
+    });
+  }
+
+  async #findPaths(from, to) {
+    const way = { ...this.#pathWay };
+    const between = `from ${from.caption} to ${to.caption}`;
+    const statement = statements.shortestPaths(from.id, to.id, way, PATHS_MAX + 1);
+    const rows = await this.#rows(statement);
+    if (!rows.length) {
+      throw new Error(
+        `No path leads ${between}${way.type && ` along ${way.type}`}${way.direction && " in the direction of the arrows"}.`,
+      );
+    }
+    const { nodes, links } = this.model.entitiesOf(rows.slice(0, PATHS_MAX));
+    const inner = new Map(
+      nodes.filter((node) => node !== from && node !== to).map((node) => [node.id, node]),
+    );
+    const counting = statements.degrees([...inner.keys()], way);
+    const paths = {
+      count: Math.min(rows.length, PATHS_MAX),
+      hasMore: rows.length > PATHS_MAX,
+      length: (rows[0][0]._value.length - 1) / 2,
+      type: way.type,
+      stops: (await this.#records(counting)).map(({ id, total }) => ({
+        node: inner.get(id),
+        total,
+      })),
+    };
+    this.model.steps.push({
+      title: `Shortest paths ${between}`,
+      nodes,
+      links,
+      paths,
+      statements: [statement, counting],
+    });
+    this.picture.origin = this.picture.chosen = null;
+  }
+
+  /** Fetches the other relationships among the drawn nodes, if they are wanted. */
+  async afterChange() {
+    const { model } = this;
+    model.otherLinks = [];
+    this.#others.left = 0;
+    if (!this.withOthers.checked) return;
+    model.update();
+    const ids = model.drawnNodes.map((node) => node.id);
+    const known = model.drawnLinks.map((link) => link.id);
+    const { limit } = this.#others;
+    model.otherLinks = model.entitiesOf(
+      await this.#rows(statements.otherLinks(ids, known, limit)),
+    ).links;
+    if (model.otherLinks.length < limit) return;
+    const [{ total }] = await this.#records(statements.otherLinkCount(ids, known));
+    this.#others.left = total - limit;
+  }
+
+  // ----------------------------------------------------------------- notes
+
+  ownNotes() {
+    const { origin } = this.picture;
+    return [
+      !this.model.drawnNodes.length && ["The picture is empty. Find a node to begin with."],
+      origin && [
+        `Paths begin at ${origin.caption}. Click or find the node where they end.`,
+        linkButton("Cancel", () => this.#beginPathsAt(null)),
+      ],
+      this.#looseLinksNote(),
+      ...[...this.#expansions.values()].map((expansion) => this.#neighboursNote(expansion)),
+      this.#otherLinksNote(),
+    ];
+  }
+
+  #looseLinksNote() {
+    const { count, ends } = this.model.looseLinks();
+    if (!count) return null;
+    return [
+      `Not drawn: ${counted(count, "relationship")} whose nodes the query did not return.`,
+      this.offer("Fetch the nodes", () =>
+        this.change(() => this.#addNodes(ends.slice(0, NODES_MAX))),
+      ),
+    ];
+  }
+
+  #neighboursNote({ node, way, name, fetched, total }) {
+    if (fetched >= total || this.model.hidden.has(node)) return null;
+    const left = total - fetched;
+    return [
+      `Fetched: ${fetched.toLocaleString()} of ${counted(total, "neighbour")} of ${name}.`,
+      left > NEIGHBOURS_AT_ONCE &&
+        !this.model.isFull &&
+        linkButton(`${NEIGHBOURS_AT_ONCE} more`, () => this.expand(node, way)),
+      this.offer("All neighbours", () => this.expand(node, way, left)),
+    ];
+  }
+
+  #otherLinksNote() {
+    if (!this.withOthers.checked) return null;
+    const drawn = this.model.drawnLinks.filter((other) => other.isOther).length;
+    const { left } = this.#others;
+    if (left <= 0) return [`Drawn paler: ${counted(drawn, "other relationship")}.`];
+    return [
+      `Drawn paler: ${drawn.toLocaleString()} of ${counted(drawn + left, "other relationship")}.`,
+      this.offer("Draw the rest", () => this.change(() => (this.#others.limit = LINKS_MAX))),
+    ];
+  }
+
+  // ----------------------------------------------------------------- the inspector
+
+  /** With `isSecond`, paths are to lead from the node that was chosen before to this one. */
+  choose(entity, isSecond = false) {
+    const before = this.picture.chosen;
+    if (entity !== before) this.#ways = null;
+    super.choose(entity);
+    if (isSecond && before?.labels && entity?.labels) this.#beginPathsAt(before);
+  }
+
+  #beginPathsAt(node) {
+    this.picture.origin = node;
+    this.show({ keepPlaces: true });
+  }
+
+  describeAll() {
+    const { title, paths } = this.model.steps.at(-1) ?? {};
+    return [
+      paths && pathReport({ title, paths }, (node) => this.choose(node)),
+      super.describeAll(),
+    ];
+  }
+
+  describe(entity) {
+    const { database } = this.#source;
+    const edit = async (key) => {
+      await correct(entity, key, database);
+      this.restyle();
+    };
+    const editButton = (key, value) =>
+      maySet(database, entity, key) &&
+      isCorrectable(value) &&
+      button("✎", () => edit(key), {
+        class: "quiet",
+        title: "Correct this value",
+        "aria-label": `Correct ${key}`,
+      });
+    return entityDetails(entity, entity.labels && this.#actions(entity), editButton);
+  }
+
+  #actions(node) {
+    const { origin } = this.picture;
+    const findPaths = () => this.change(() => this.#findPaths(origin, node));
+    this.#ways ??= wayList(this.#records(statements.waysOf(node.id)), (way) =>
+      this.expand(node, way),
+    );
+    return [
+      origin &&
+        origin !== node &&
+        pathForm(origin, node, [...catalog.types.keys()], this.#pathWay, findPaths),
+      h(
+        "div",
+        { class: "bar" },
+        button("Neighbours", () => this.expand(node)),
+        button("Hide", () => this.hide([node])),
+        button("Paths from here", () => this.#beginPathsAt(node), { disabled: origin === node }),
+      ),
+      this.#ways,
+    ];
+  }
+}

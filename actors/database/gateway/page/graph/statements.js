@@ -1,0 +1,77 @@
+// The statements behind the steps of an exploration. Names are quoted, and values are parameters.
+
+import { quoted } from "../client/cypher.js";
+
+/** @typedef {{text: string, parameters: Record<string, any>}} Statement */
+/** @typedef {{type?: string, direction?: string}} Way a type and "out" or "in"; any if missing */
+
+/** @param {Way} way */
+function arrow({ type, direction }, variable = "r", length = "") {
+  const inside = `${variable}${type ? `:${quoted(type)}` : ""}${length}`;
+  return `${direction === "in" ? "<" : ""}-[${inside}]-${direction === "out" ? ">" : ""}`;
+}
+
+const around = (way) => `MATCH (n)${arrow(way)}(m) WHERE elementId(n) = $id`;
+const AMONG = `MATCH (n)-[r]->(m) WHERE elementId(n) IN $ids AND elementId(m) IN $ids
+AND NOT elementId(r) IN $known`;
+
+/** @param {string[]} ids */
+export const nodesById = (ids) => ({
+  text: "MATCH (n) WHERE elementId(n) IN $ids\nRETURN n",
+  parameters: { ids },
+});
+
+/** How many neighbours a node has by each type and direction. @param {string} id */
+export const waysOf = (id) => ({
+  text: `${around({})}
+RETURN type(r) AS type, CASE WHEN startNode(r) = n THEN 'out' ELSE 'in' END AS direction, count(DISTINCT m) AS total
+ORDER BY total DESC, type, direction DESC`,
+  parameters: { id },
+});
+
+/** @type {(id: string, way: Way, limit: number) => Statement} */
+export const neighbours = (id, way, limit) => ({
+  text: `${around(way)}\nWITH DISTINCT n, m LIMIT $limit\nRETURN n, m, [(n)${arrow(way)}(m) | r] AS links`,
+  parameters: { id, limit },
+});
+
+/** @type {(id: string, way: Way) => Statement} */
+export const neighbourCount = (id, way) => ({
+  text: `${around(way)} RETURN count(DISTINCT m) AS total`,
+  parameters: { id },
+});
+
+/** @type {(from: string, to: string, way: Way, limit: number) => Statement} */
+export const shortestPaths = (from, to, way, limit) => ({
+  text: `MATCH (a), (b) WHERE elementId(a) = $from AND elementId(b) = $to
+MATCH path = allShortestPaths((a)${arrow(way, "", "*")}(b))
+RETURN path LIMIT $limit`,
+  parameters: { from, to, limit },
+});
+
+/** @type {(ids: string[], way: Way) => Statement} */
+export const degrees = (ids, { type }) => ({
+  text: `MATCH (n) WHERE elementId(n) IN $ids
+RETURN elementId(n) AS id, COUNT { (n)${arrow({ type }, "")}() } AS total ORDER BY total DESC`,
+  parameters: { ids },
+});
+
+/** @type {(ids: string[], known: string[], limit: number) => Statement} */
+export const otherLinks = (ids, known, limit) => ({
+  text: `${AMONG} RETURN r LIMIT $limit`,
+  parameters: { ids, known, limit },
+});
+
+/** @type {(ids: string[], known: string[]) => Statement} */
+export const otherLinkCount = (ids, known) => ({
+  text: `${AMONG} RETURN count(r) AS total`,
+  parameters: { ids, known },
+});
+
+/** Statements as a text for the editor. @param {Statement[]} statements */
+export function script(statements) {
+  const setting = ([name, value]) => `:param ${name} => ${JSON.stringify(value)}\n`;
+  return statements
+    .map(({ text, parameters }) => `${Object.entries(parameters).map(setting).join("")}${text};`)
+    .join("\n\n");
+}

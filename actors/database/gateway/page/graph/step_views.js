@@ -1,0 +1,107 @@
+// What offers and explains the steps of an exploration: ways to expand, paths, and their Cypher.
+
+import { choose } from "../client/databases.js";
+import { counted } from "../client/values.js";
+import { inform } from "../common/dialogs.js";
+import { button, fill, h } from "../common/dom.js";
+import { queryFragment } from "../query/sharing.js";
+import { script } from "./statements.js";
+
+const WAYS_AT_FIRST = 12;
+export const DIRECTIONS = { out: "outgoing", in: "incoming" };
+
+const entry = (name, total, action, label) =>
+  button([h("span", {}, name), h("span", { class: "count" }, total.toLocaleString())], action, {
+    class: "entry action",
+    "aria-label": label,
+  });
+
+/** A button for each type and direction of a node's relationships, once `ways` has them. */
+export function wayList(ways, expand) {
+  const element = h(
+    "div",
+    { class: "section", "aria-busy": "true" },
+    h("span", { class: "faint" }, "Counting the neighbours…"),
+  );
+  const offer = ({ type, direction, total }) =>
+    entry(
+      `${direction === "out" ? "→" : "←"} ${type}`,
+      total,
+      () => expand({ type, direction }),
+      `${type}, ${DIRECTIONS[direction]}: ${counted(total, "neighbour")}`,
+    );
+  const show = (rows, count = WAYS_AT_FIRST) =>
+    fill(
+      element,
+      h("h4", {}, rows.length ? "Expand" : "No relationships"),
+      rows.slice(0, count).map(offer),
+      rows.length > count &&
+        button(`Show all ${rows.length}`, () => show(rows, Infinity), { class: "link" }),
+    );
+  ways
+    .then(show, (error) => fill(element, h("p", { class: "error" }, error.message)))
+    .finally(() => (element.ariaBusy = null));
+  return element;
+}
+
+/** Asks along which of `types` to look for paths between two nodes. It changes `way`. */
+export function pathForm(from, to, types, way, find) {
+  const option = (type) =>
+    h("option", { value: type, selected: type === way.type }, type || "(any type)");
+  const select = h(
+    "select",
+    { onchange: () => (way.type = select.value) },
+    [...new Set(["", way.type, ...types])].map(option),
+  );
+  const arrows = h("input", {
+    type: "checkbox",
+    checked: way.direction === "out",
+    onchange: () => (way.direction = arrows.checked ? "out" : ""),
+  });
+  return h(
+    "div",
+    { class: "section boxed" },
+    h("h4", {}, `From ${from.caption} to ${to.caption}`),
+    h("label", { class: "by" }, "Along", select),
+    h("label", { class: "switch" }, arrows, "Follow the arrows"),
+    button("Shortest paths", find, { class: "primary" }),
+  );
+}
+
+/** How many paths a step has found, and the nodes on the way, the best connected first. */
+export function pathReport({ title, paths: { count, hasMore, length, type, stops } }, chooseNode) {
+  return h(
+    "section",
+    { class: "section boxed", "aria-label": "Paths" },
+    h("h3", {}, title),
+    h(
+      "p",
+      {},
+      `${counted(count, "path")} of ${counted(length, "relationship")}.`,
+      hasMore && " There are more, which are left out.",
+    ),
+    stops.length > 0 && h("h4", {}, `Stops, by all their ${type} relationships`),
+    stops.map(({ node, total }) => entry(node.caption, total, () => chooseNode(node))),
+  );
+}
+
+/** Shows the steps that have built a picture, each with its statements. */
+export function showSteps(steps, database) {
+  const item = ({ title, statements }) => {
+    if (!statements)
+      return h("li", {}, title, h("p", { class: "faint" }, "This step needed no statement."));
+    const edit = ({ target }) => {
+      target.closest("dialog").close();
+      location.hash = queryFragment(script(statements), {});
+      choose(database);
+    };
+    return h(
+      "li",
+      {},
+      title,
+      button("Put into the editor", edit, { class: "link" }),
+      h("pre", { class: "statement" }, script(statements)),
+    );
+  };
+  inform("The steps of this picture", h("ol", { class: "steps" }, steps.map(item)));
+}
