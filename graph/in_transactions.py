@@ -306,6 +306,7 @@ class BatchedStatement:
         """Record that the current step was committed, as the transaction ``name``."""
         if result.counters is not None:
             self._counters.add(result.counters)
+        self._context.notify(result.met)
         self.steps += 1
         if self._at == len(self._pieces) - 1:
             self._result = result

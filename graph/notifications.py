@@ -10,7 +10,15 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-__all__ = ["NO_DIMENSIONS", "UNKNOWN_TYPE", "Notification", "Position", "ignored", "no_effect"]
+__all__ = [
+    "NO_DIMENSIONS",
+    "UNKNOWN_TYPE",
+    "Notification",
+    "Position",
+    "ignored",
+    "no_effect",
+    "wrong_dimensions",
+]
 
 
 class Position(NamedTuple):
@@ -62,6 +70,16 @@ def ignored(command: str, why: str) -> Notification:
         "01000",
         f"warn: {why}",
     )
+
+
+def wrong_dimensions(index: str, key: str, wanted: int, length: int) -> Notification:
+    """The warning that a statement has stored a vector which its index does not take."""
+    why = (
+        f"The vector index '{index}' takes vectors of length {wanted}, but at least one `{key}` has"
+        f" length {length}. It is stored, but no search finds it. Set a vector of the right length."
+    )
+    title = "A vector does not fit its index."
+    return Notification("Schema.VectorNotIndexed", title, why, "SCHEMA", "01000", f"warn: {why}")
 
 
 NO_DIMENSIONS = Notification(

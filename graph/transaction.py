@@ -26,6 +26,7 @@ from rayft.graph.cypher.operators.writes.statement_writer import StatementWriter
 from rayft.graph.cypher.reports.explain import describe
 from rayft.graph.cypher.reports.plan_text import plan_text
 from rayft.graph.cypher.reports.remark_notifications import notifications_of
+from rayft.graph.cypher.reports.vector_lengths import length_warnings
 from rayft.graph.cypher.runtime.budget import Budget, Loan, QueryLimits, chunk_bytes
 from rayft.graph.cypher.runtime.deleted_relationships import DeletedRelationships
 from rayft.graph.cypher.runtime.evaluation import Context, missing_parameter
@@ -312,11 +313,15 @@ class Transaction:
             if writes:
                 self._overlay = None  # it may hold a part of this statement
             return None
+        steps_before = len(self.write_set.steps)
         if writes and (counters := self._keep_changes()) is None:
             return None
         self._declined = None
         held = [(len(columns[0]), columns)] if columns and columns[0] else []
         result = Result(prepared.fields, iter(held), prepared.query_type, counters, held=held)
+        if writes and self.base.schema.shared:
+            steps = self.write_set.steps[steps_before:]
+            result.met = length_warnings(self._overlay or self.base, self.base.schema, steps)
         if shape.remarks:
             # A name that the base does not know may be among the pending changes.
             result.notifications = notifications_of(prepared, self.base)
@@ -432,8 +437,10 @@ class Transaction:
         self._add(writer.write_set)
         if execution.budget.loan is not None:
             self._loans += ((len(self.write_set.steps), execution.budget.loan),)
+        if warnings := length_warnings(self.root, self.root.schema, writer.write_set.steps):
+            execution.context.notify(warnings)
         if prepared.held:
-            return Result(executable.fields, iter(batches), "w", writer.counters)
+            return Result(executable.fields, iter(batches), "w", writer.counters, met=warnings)
         result = _result(prepared, executable, execution, iter(batches), writer.counters)
         if not result.profiled:
             result.held = batches
