@@ -57,6 +57,8 @@ _TEXTS: dict[str, tuple[str, ...]] = {
         "CALL db.index.fulltext.queryRelationships('notes', '<w>')",
         "CALL db.index.vector.queryNodes('vectors', 2, [1.0, <n>])",
         "MATCH (a:B) SEARCH a IN (VECTOR INDEX vectors FOR [<n>, 1.0] LIMIT 2) RETURN a",
+        "MATCH (a<L>)--(b) SEARCH b AMONG MATCHES (VECTOR INDEX vectors FOR [<n>, 1.0],"
+        " FULLTEXT INDEX texts FOR PLAIN TEXT '<w>' LIMIT 2) SCORE AS s RETURN a, b, s",
         "CALL algo.<algorithm>({})",
         "CALL db.labels()",
         "CALL db.relationshipTypes()",

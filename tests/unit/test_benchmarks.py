@@ -23,6 +23,7 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "digest": ([], {"NODES": 500, "RELATIONSHIPS": 1_000, "ENTRIES": 5, "ROUNDS": 1}, 5),
     "engine": (["expansion_1"], {"SIZES": {"small": (1_000, 5_000)}}, 1),
     "engine_quick": ([], {"_USERS": 10_000, "_FRIENDS": 2_000, "_ROUNDS_MAX": 1}, 18),
+    "filtered_search": (["200"], {"QUERIES": 2}, 20),
     "memory": (["--nodes=1000", "--degree=3"], {}, 4),
     "merges": (["5000"], {}, 2),
     "neighbours": (["200"], {}, 30),

@@ -39,8 +39,8 @@ _ROUNDING = 1e-5
 _CANDIDATE_COST = 8
 # Among given entities, the index is asked for this many candidates and this share of its vectors at
 # least. That keeps the recall of vectors without clusters (``benchmarks/filtered_search.py``).
-_CANDIDATES_MIN = 256
-_CANDIDATES_SHARE = 0.01
+_CANDIDATES_MIN = 1_024
+_CANDIDATES_SHARE = 0.02
 # Vectors are compared in batches of so many numbers, which bounds the memory of a search.
 _BATCH_NUMBERS = 1 << 18
 

@@ -181,6 +181,7 @@ def test_what_is_hidden_takes_no_place_and_no_rank(graph: Graph, denied) -> None
 @pytest.mark.extended
 def test_recall_and_work_for_any_share_of_the_index(monkeypatch) -> None:
     monkeypatch.setattr(neighbours, "GRAPH_ROWS_MIN", 1_024)
+    monkeypatch.setattr(nearest, "_CANDIDATES_MIN", 256)
     rng = np.random.default_rng(1)
     vectors = rng.standard_normal((8_192, 24))
     vectors /= np.linalg.norm(vectors, axis=1, keepdims=True)

@@ -280,6 +280,14 @@ def test_a_privilege_allows_that_and_no_more(
     site.ask("ada", f"REVOKE {privilege} FROM one")
 
 
+def test_search_needs_the_privilege_of_its_procedure(site: Site) -> None:
+    site.user("sue", "ACCESS ON DATABASE neo4j", "MATCH {*} ON GRAPH neo4j")
+    query = "MATCH (n) SEARCH n AMONG MATCHES (VECTOR INDEX absent FOR [1] LIMIT 1) RETURN n"
+    assert site.code("sue", query) == "Schema.IndexNotFound"
+    site.ask("ada", "DENY EXECUTE PROCEDURE rayft.search.* ON DBMS TO sue")
+    assert site.code("sue", query) == FORBIDDEN
+
+
 def test_execute_counts_inside_strings_too(site: Site) -> None:
     site.user("eve", "ACCESS ON DATABASE neo4j", "MATCH {*} ON GRAPH neo4j")
     site.ask("ada", "DENY EXECUTE PROCEDURE db.labels ON DBMS TO eve")
