@@ -341,11 +341,12 @@ def check_servers_come_and_go(db: Database) -> None:
 
 
 def whole(db: Database) -> list[dict[str, Any]]:
-    """What all three servers say, once one of them leads."""
+    """What all three servers say, once one of them leads and the others have its log."""
     deadline = time.monotonic() + TRIES_SECONDS
     while True:
         servers = db.raft_info()
-        if len(servers) == 3 and [s["role"] for s in servers].count("LEADER") == 1:
+        is_led = len(servers) == 3 and [s["role"] for s in servers].count("LEADER") == 1
+        if is_led and all(one["health"] == "up" and not one["lag"] for one in db.servers()):
             return servers
         assert time.monotonic() < deadline, servers
         time.sleep(0.05)

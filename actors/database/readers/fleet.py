@@ -204,8 +204,8 @@ class Fleet:
         if self._launcher is None or not (most or self.links) or not self._has_files():
             return
         now, read_seconds = self._clock(), self._executor.query_log.read_seconds
-        most = min(most, max(self._affordable(READS_SHARE), 1))
         wanted = self._demand.wanted(self._long_reads(), read_seconds, most, now)
+        wanted = min(wanted, max(self._affordable(READS_SHARE), 1))
         wanted = max(wanted, min(self._wanted_for_parts(), most))
         self._resize(wanted if given is None else given, now)
         if not (links := self.links):

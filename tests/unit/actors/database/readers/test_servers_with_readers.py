@@ -768,9 +768,11 @@ def test_a_reader_gives_way_as_soon_as_its_long_read_has_ended() -> None:
 
 
 def test_many_cores_get_no_more_readers_than_half_of_the_room_holds(monkeypatch) -> None:
+    cluster, server = filled(readers=None, cores=32, queries={"server_bytes_max": 700 * MIB})
+    assert len(cluster.readers(server)) == 1
     monkeypatch.setattr(sizing.Demand, "wanted", lambda _self, _running, _seconds, most, _: most)
-    cluster, server = filled(readers=None, cores=32, queries={"server_bytes_max": 1000 * MIB})
-    assert len(cluster.readers(server)) == 4
+    cluster.pass_time(0.5)
+    assert len(cluster.readers(server)) == 3
 
 
 def _part_of(whole: ClientTransaction, cluster: ReaderCluster, server: Server, number: int) -> Any:
