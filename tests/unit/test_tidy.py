@@ -64,6 +64,7 @@ RAY_FILES = {
     "actors/database/server/server_actor.py",
     "actors/database/server/server_process.py",
     "actors/launch/supervisor.py",
+    "actors/launch/child.py",
     "actors/database/server/reader_launcher.py",
     "actors/database/rpc/bridge.py",
     "actors/database/rpc/transport.py",
