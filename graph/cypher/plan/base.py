@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import dataclass, field, fields
 from functools import cache
 from typing import Any
@@ -22,10 +23,12 @@ class Argument(Plan):
     """The leaf that yields the rows which an outer plan passes in."""
 
 
-@cache
-def plan_fields(kind: Any) -> tuple[str, ...]:
+def _plan_fields(kind: Any) -> tuple[str, ...]:
     """The fields of a kind of node that hold plans."""
     return tuple(each.name for each in fields(kind) if re.search(r"\bPlan\b", str(each.type)))
+
+
+plan_fields: Callable[[type], tuple[str, ...]] = cache(_plan_fields)
 
 
 def children(plan: Plan) -> tuple[Plan, ...]:

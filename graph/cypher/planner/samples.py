@@ -8,6 +8,8 @@ label with few nodes is looked at whole.
 from __future__ import annotations
 
 from collections import Counter
+from dataclasses import dataclass, field
+from weakref import WeakKeyDictionary
 
 import numpy as np
 
@@ -24,6 +26,7 @@ _NODES_MAX = 1_024
 _RELATIONSHIPS_MAX = 16_384
 # Fewer ends of relationships say little about their labels and degrees.
 _ENDS_MIN = 64
+_ENDS_MAX = 2_048  # about so many are kept
 _ARRIVALS_MAX = 256
 # The values of a property that are read, and of one that may have large ones.
 _VALUES_MAX, _LARGE_MAX = 255, 16
@@ -32,25 +35,58 @@ _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
 # Relationships are sampled in runs of so many ids: at most so many, of which so many should fit.
 _RUN_IDS, _RUNS, _RUNS_WANTED = 32, 128, 8
+# The samples of a large graph serve later statements, until they hold more than this.
+_KEPT_RELATIONSHIPS_MIN, _KEPT_ARRAYS_MAX, _KEPT_NUMBERS_MAX = 10_000, 128, 4_096
 # A value is common if so many of a sample have it.
 _COMMON_ROWS = 8
 _SIDES = {"out": ("out",), "in": ("in",), "both": ("out", "in")}
 _OPPOSITE = {"out": "in", "in": "out", "both": "both"}
 
 
+@dataclass(slots=True)
+class _Known:
+    """What samples have shown of a graph with some ``counts``, and so many nodes of ``labels``."""
+
+    counts: tuple[int, ...]
+    labels: dict[str, int] = field(default_factory=dict)
+    nodes: dict[str | None, IntArray] = field(default_factory=dict)
+    degrees: dict[Way, float] = field(default_factory=dict)
+    behind: dict[tuple[Way, Way], float] = field(default_factory=dict)
+    reached: dict[Way, IntArray] = field(default_factory=dict)
+    shares: dict[tuple[str | None, tuple[str, ...], str, str], float] = field(default_factory=dict)
+
+    def holds_for(self, root: GraphReads, counts: tuple[int, ...]) -> bool:
+        arrays = len(self.labels) + len(self.reached)
+        numbers = len(self.degrees) + len(self.behind) + len(self.shares)
+        if counts != self.counts or arrays > _KEPT_ARRAYS_MAX or numbers > _KEPT_NUMBERS_MAX:
+            return False
+        return all(root.label_count(name) == count for name, count in self.labels.copy().items())
+
+
+# By a graph's catalog of types, which its versions share. Threads at worst take a sample twice.
+_KNOWN: WeakKeyDictionary[object, _Known] = WeakKeyDictionary()
+
+
+def _known_of(root: GraphReads) -> _Known:
+    """The samples of earlier statements, if the graph is large and has kept its counts since."""
+    if root.restrictions is not None or root.relationship_count < _KEPT_RELATIONSHIPS_MIN:
+        return _Known(())
+    counts = root.node_count, root.next_node_id, root.relationship_count, root.next_relationship_id
+    known = _KNOWN.get(root.type_names)
+    if known is None or not known.holds_for(root, counts):
+        known = _KNOWN[root.type_names] = _Known(counts)
+    return known
+
+
 class Sample:
     """Averages of one root, each computed when it is first asked for. None is ever 0."""
 
-    __slots__ = ("_behind", "_degrees", "_nodes", "_reached", "_root", "_shares", "_values")
+    __slots__ = ("_known", "_root", "_values")
 
     def __init__(self, root: GraphReads) -> None:
         self._root = root
         self._values: dict[tuple[str, str | None, str], tuple[float, float]] = {}
-        self._nodes: dict[str | None, IntArray] = {}
-        self._degrees: dict[Way, float] = {}
-        self._behind: dict[tuple[Way, Way], float] = {}
-        self._reached: dict[Way, IntArray] = {}
-        self._shares: dict[tuple[str | None, tuple[str, ...], str, str], float] = {}
+        self._known = _known_of(root)
 
     def degree(self, label: str | None, types: tuple[str, ...], direction: str) -> float:
         """Relationships that a node with the label has on average.
@@ -62,7 +98,7 @@ class Sample:
             direction: ``out``, ``in`` or ``both``.
         """
         key = label, types, direction
-        found = self._degrees.get(key)
+        found = self._known.degrees.get(key)
         if found is None:
             degrees = self._degrees_of(self._of(label), types, direction)
             if label is None:
@@ -70,22 +106,22 @@ class Sample:
                 found = max(found, self._degree_of_ends(types, direction))
             else:
                 found = _average(float(degrees.sum()), len(degrees))
-            self._degrees[key] = found
+            self._known.degrees[key] = found
         return found
 
     def share(self, label: str | None, types: tuple[str, ...], direction: str, end: str) -> float:
         """The share of the nodes at the other end of these relationships that have ``end``."""
         key = label, types, direction, end
-        found = self._shares.get(key)
+        found = self._known.shares.get(key)
         if found is None:
             if not len(self._of(label)):
                 return 1.0
             ends = self._ends_of((label, types, direction))
-            labelled = int(np.count_nonzero(self._root.has_label(ends, end)))
+            labelled = int(np.count_nonzero(self._root.has_label(ends, self._noted(end))))
             found = _average(labelled, len(ends))
             if label is None and len(ends) < _ENDS_MIN:
                 found = self._share_of_type(types, direction, end)
-            self._shares[key] = found
+            self._known.shares[key] = found
         return found
 
     def degree_behind(self, arrival: Way, onward: Way) -> float:
@@ -94,29 +130,29 @@ class Sample:
         A node is reached as often as it has such relationships. So where degrees are skewed, the
         nodes that a row arrives at have far more relationships than the average one.
         """
-        found = self._behind.get((arrival, onward))
+        found = self._known.behind.get((arrival, onward))
         if found is None:
             ends = self._ends_of(arrival)
             ends = ends[:: len(ends) // _ARRIVALS_MAX + 1]
             if onward[0] is not None:
-                ends = ends[self._root.has_label(ends, onward[0])]
+                ends = ends[self._root.has_label(ends, self._noted(onward[0]))]
             if len(ends) < _ENDS_MIN:
                 found = self.degree(*onward)
             else:
                 found = _average(float(self._degrees_of(ends, *onward[1:]).sum()), len(ends))
-            self._behind[arrival, onward] = found
+            self._known.behind[arrival, onward] = found
         return found
 
     def _ends_of(self, way: Way) -> IntArray:
-        if way not in self._reached:
+        if way not in self._known.reached:
             ends = self._ends(self._of(way[0]), *way[1:])
             if way[0] is None and len(ends) < _ENDS_MIN and len(ids := self._relationships(way[1])):
                 # The sample of all nodes has missed the few that have such relationships.
                 sources, targets = self._root.relationship_ends(ids)
                 found = np.concatenate([targets if s == "out" else sources for s in _SIDES[way[2]]])
                 ends = found if len(found) > len(ends) else ends
-            self._reached[way] = ends
-        return self._reached[way]
+            self._known.reached[way] = ends[:: len(ends) // _ENDS_MAX | 1].copy()
+        return self._known.reached[way]
 
     def _relationships(self, types: tuple[str, ...]) -> IntArray:
         """Those of some types in short runs of ids all over the graph. A scan could take long."""
@@ -199,10 +235,18 @@ class Sample:
         sides = [self._root.degree(nodes, side, types or None) for side in _SIDES[direction]]
         return sum(sides[1:], start=sides[0])
 
+    def _noted(self, label: str) -> str:
+        """The label, on whose count the samples depend from now on."""
+        if self._known.counts:
+            self._known.labels[label] = self._root.label_count(label)
+        return label
+
     def _of(self, label: str | None) -> IntArray:
-        found = self._nodes.get(label)
+        found = self._known.nodes.get(label)
         if found is None:
-            found = self._nodes[label] = self._root.some_nodes(label, _NODES_MAX)
+            found = self._known.nodes[label] = self._root.some_nodes(
+                label and self._noted(label), _NODES_MAX
+            )
         return found
 
 

@@ -18,7 +18,6 @@ from rayft.graph.cypher.syntax import (
     Expression,
     FunctionCall,
     HasLabels,
-    IsNull,
     Property,
     Unary,
     Variable,
@@ -53,8 +52,6 @@ class Gathered:
         self.unequal: list[tuple[str, str]] = []
         self.owners: dict[str, str] = {}
         self.parts: dict[str, list[Any]] = {}
-        # An OPTIONAL MATCH between two nodes, until a filter says whether it must find anything.
-        self._undecided: p.Link | None = None
 
     @property
     def columns(self) -> set[str]:
@@ -62,7 +59,7 @@ class Gathered:
 
     def pattern(self) -> p.CountedPattern | None:
         """The pattern with its links in an order in which they can be read; None if it has none."""
-        if not self.links or self._undecided is not None:
+        if not self.links:
             return None
         reached, left, links = {self.anchor or self.links[0].source}, [*self.links], []
         while ready := [link for link in left if _can_follow(link, reached)]:
@@ -140,11 +137,7 @@ class Gathered:
         return p.Link(step.source, relationship, target, types, step.direction, others)
 
     def _filter(self, test: Expression) -> bool:
-        names, link = free_variables(test), self._undecided
-        if link and isinstance(test, IsNull) and test.operand == Variable(link.relationship):
-            self.links.append(link if test.negated else replace(link, role="none"))
-            self._undecided = None
-            return True
+        names = free_variables(test)
         if (
             isinstance(test, HasLabels)
             and isinstance(test.subject, Variable)
@@ -176,7 +169,7 @@ class Gathered:
 
     def _of_two_nodes(self, step: p.Plan) -> bool:
         """A test whether a relationship lies between two nodes of the pattern."""
-        if not isinstance(step, (p.SemiApply, p.Optional)) or self._undecided is not None:
+        if not isinstance(step, p.SemiApply):
             return False
         inner, after = _filtered(step.inner)
         if not isinstance(inner, p.Expand) or not inner.into:
@@ -191,10 +184,7 @@ class Gathered:
         own = {link.source, link.relationship, link.target}
         if link.relationship in self.columns or not free_variables(link.tests) <= own:
             return False
-        if isinstance(step, p.Optional):
-            self._undecided = link
-        else:
-            self.links.append(replace(link, role="none" if step.negated else "some"))
+        self.links.append(replace(link, role="none" if step.negated else "some"))
         return True
 
     def _is_known(self, test: Expression) -> bool:

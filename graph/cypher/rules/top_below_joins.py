@@ -56,7 +56,7 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
             key = key_of(step.input)
             is_apart = all(key and {*map(Variable, key)} <= {*each} for each in groupings)
             found = (at, values) if is_apart and (items or groupings) else found
-    if found is None or getattr(plan, "presorted", 0) or writes(plan) or has_state(plan):
+    if found is None or getattr(plan, "presorted", False) or writes(plan) or has_state(plan):
         return plan
     at, values = found
     source = chain[at].input
@@ -72,7 +72,7 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
     return replace(plan, input=stacked(fewer, first))
 
 
-def _below(step: p.Plan, value: Expression | None) -> Expression | None:
+def _below(step: p.Plan, value: Expression | None) -> Any:
     if isinstance(step, (p.Aggregation, p.Extend, p.Project)):
         return value_below(step, value)
     name = value.name if isinstance(value, Variable) else subject_of(value)

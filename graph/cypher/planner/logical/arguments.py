@@ -21,8 +21,8 @@ __all__ = ["by_values"]
 def by_values(tree: Any, seen: Types, fresh: Fresh) -> tuple[Any, Items]:
     """A subquery with variables for such properties of the columns ``seen``, and their values."""
     nodes = descendants(tree)
-    read = [n for n in nodes if type(n) is s.Property and type(n.subject) is s.Variable]
-    properties = {n: n.subject.name for n in read if seen.get(n.subject.name) in ENTITIES}
+    read: list[Any] = [n for n in nodes if type(n) is s.Property and type(n.subject) is s.Variable]
+    properties = {n: n.subject.name for n in read if seen.get(n.subject.name, "") in ENTITIES}
     if (
         not properties
         or takes_all(tree)

@@ -63,7 +63,7 @@ def simplified(operation: Operation) -> Any:
     types |= {n: kind if types.get(n, kind) == kind else ANY for n, kind in after.columns.items()}
 
     def visit(node: Any) -> Any:
-        found = None
+        found: Any = None
         if isinstance(node, s.FunctionCall):
             found = counted(node, types)
         elif isinstance(node, s.PathPattern):

@@ -173,7 +173,7 @@ def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | Non
         ):
             return None
         inside = relation_behind(inside, each)
-    if not body or _may_fail(first) or mentioned(body[0].patterns).isdisjoint(seen):
+    if not body or _may_fail(first) or mentioned(getattr(body[0], "patterns", ())).isdisjoint(seen):
         return None
     whole = (*body, tuple(items.values()))
     if not all(type_of(value, inside.columns) for value in items.values()):

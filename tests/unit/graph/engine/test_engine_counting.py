@@ -20,6 +20,7 @@ from rayft.graph.cypher.operators.counting import cycles, operator
 from rayft.graph.cypher.operators.counting.operator import CountMatchesOperator
 from rayft.graph.cypher.operators.counting.room import CannotCountError
 from rayft.graph.cypher.plan.walk import walk
+from rayft.graph.cypher.planner import samples
 from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.cypher.rules import rewrite
 from rayft.graph.engine import Engine, QueryLimits
@@ -379,3 +380,15 @@ def test_threads_share_the_making_of_a_matrix(monkeypatch: pytest.MonkeyPatch) -
     with ThreadPoolExecutor(4) as threads:
         made = [*threads.map(lambda _: root.adjacency_matrix(None, "out", ("R",)), range(4))]
     assert made[0] is not None and len({*map(id, made)}) == 1
+
+
+def test_samples_serve_later_statements_until_a_count_changes(monkeypatch):
+    monkeypatch.setattr(samples, "_KEPT_RELATIONSHIPS_MIN", 0)
+    graph, way = Graph("UNWIND range(1, 99) AS i CREATE (:A)-[:R]->(:B)"), ("A", ("R",), "out")
+    assert Sample(graph.root).degree(*way) == 1
+    with monkeypatch.context() as patched:
+        patched.setattr(Sample, "_degrees_of", None)
+        assert Sample(graph.root.fork()).degree(*way) == 1
+    for text, degree in (("MATCH (b:B) SET b:A", 0.5), ("MATCH (a:A) CREATE (a)-[:R]->(a)", 1.5)):
+        graph.run(text)
+        assert Sample(graph.root).degree(*way) == degree

@@ -73,7 +73,7 @@ def test_ends_are_those_of_all_walks(seed: int, monkeypatch: pytest.MonkeyPatch)
             arrows[1] += "(m) MATCH (m)"
         chain = "()".join(arrows).replace("(m) MATCH (m)()", "(m) MATCH (m)")
         first = random.choice(("MATCH (a:P {id: 0})", "MATCH (a:P)"))
-        pattern = f"{first} WITH a MATCH (a){chain}(b)"
+        pattern = f"{first} WITH a SKIP 0 MATCH (a){chain}(b)"
         shown = _operators(graph, f"{pattern} RETURN DISTINCT b.id")
         assert "Expand(Ends)" in shown or "(m)" in chain
         walks = graph.run(f"{pattern} RETURN a.id, b.id")
