@@ -17,7 +17,7 @@ from rayft.graph.cypher.functions.definition import (
     wrong_type,
 )
 from rayft.graph.cypher.functions.list_columns import reversed_lists, splits
-from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, counted
+from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, counted, paced
 from rayft.graph.cypher.runtime.value_arithmetic import STRING_CHARS_MAX
 from rayft.graph.errors import too_large
 from rayft.graph.values.references import boxed, tighten
@@ -217,8 +217,8 @@ def reverse(value: Any) -> Any:
     raise wrong_type("reverse", "a String or List", value)
 
 
-@FAMILY.add("split", 2, vector=splits)
-def split(value: Any, delimiter: Any) -> list[str] | None:
+@FAMILY.add("split", 2, needs_context=True, vector=splits)
+def split(context: Context, value: Any, delimiter: Any) -> list[str] | None:
     """Parts between delimiters; an empty delimiter gives the characters. Several delimiters may
     be given as a list."""
     text = expect_string("split", value)
@@ -227,7 +227,7 @@ def split(value: Any, delimiter: Any) -> list[str] | None:
     if isinstance(delimiter, str):
         return text.split(delimiter) if delimiter else list(text)
     parts = [text]
-    for each in expect_list("split", delimiter):
+    for each in paced(expect_list("split", delimiter), context):
         if each is None:
             return None
         mark = expect_string("split", each)
