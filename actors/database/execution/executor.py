@@ -88,6 +88,7 @@ class Executor:
         run_short: queues a task in the short lane (``scheduler.py``).
         new_engine: makes an engine, anew whenever users have registered functions.
         after_pending, admit: ask the state machine, for ``Refresher`` and ``MemoryPool``.
+        shrink_readers: stops idle readers, for ``MemoryPool``.
         before_long: is told of a statement that moves to a query thread.
         failure: makes the reply for the error of a phase.
     """
@@ -104,6 +105,7 @@ class Executor:
         *,
         after_pending: Callable[[Task], None] = lambda task: task(),
         admit: Callable[[int], None] = lambda _: None,
+        shrink_readers: Callable[[float], None] = lambda _: None,
         before_long: Callable[[RequestContext], None] = lambda _: None,
         failure: Callable[[RequestContext, Exception], Reply | None] = RequestContext.failure,
     ) -> None:
@@ -119,6 +121,7 @@ class Executor:
             self.transactions,
             settings.server_bytes_max,
             admit,
+            shrink_readers,
         )
         self.scheduler = Scheduler(run_short, runtime, self.reply_all, failure)
         self.refresher = Refresher(self._start, after_pending)

@@ -187,6 +187,7 @@ class MemoryPool:
         transactions: OpenTransactions,
         limit_bytes: int = 0,
         admit: Callable[[int], None] = lambda _: None,
+        shrink_readers: Callable[[float], None] = lambda _: None,
     ) -> None:
         self._process = process
         self._clock = clock
@@ -196,7 +197,7 @@ class MemoryPool:
         self.measured = Measurement(0, self.limit_bytes, 0)
         self.stopped = 0  # transactions, for lack of memory
         self.readers_bytes = 0  # that reader processes hold for this server's queries
-        self.shrink_readers: Callable[[float], None] = lambda _: None  # towards so many bytes
+        self._shrink_readers = shrink_readers  # towards so many bytes
         self.log_bytes = 0  # that the state machine has applied
         self.refusing = False  # even a small write needs to ask; ``RoomWatch`` says so
         self.admit = admit  # refuses so many more bytes of data
@@ -273,7 +274,7 @@ class MemoryPool:
             self._measured_at = now
             return
         self._release(_REST_TIMES_WHEN_SHORT)
-        self.shrink_readers(self.readers_bytes - self._excess(more_bytes))
+        self._shrink_readers(self.readers_bytes - self._excess(more_bytes))
         spare = (LAST_PART - QUERIES_PART) * self.limit_bytes
         if self._excess(more_bytes) > (spare if self._is_freeing() else 0):
             self._stop_larger(asking, self._excess(more_bytes) - self._ending_bytes())
@@ -406,7 +407,7 @@ class MemoryPool:
         self._trim.run(rest_times)
         resident, self._swept_log_bytes = self.resident_bytes(), log_bytes
         self.measured = Measurement(self._data_bytes(resident, log_bytes), self.limit_bytes, index)
-        self.shrink_readers(QUERIES_PART * self.limit_bytes - resident)
+        self._shrink_readers(QUERIES_PART * self.limit_bytes - resident)
         if (excess := resident - self._queries_bytes_max()) > 0:
             self._evict(excess - self._ending_bytes())
 

@@ -103,7 +103,6 @@ class Fleet:
         self._lost_count = 0
         self._young_deaths = 0
         self._start_from = 0.0
-        self._executor.memory.shrink_readers = self._shrink
 
     def ready(self) -> list[Link]:
         """The readers that take new transactions."""
@@ -262,7 +261,7 @@ class Fleet:
         """Tell the server's memory pool how much it must leave to the readers."""
         self._executor.memory.readers_bytes = sum(link.counted_bytes for link in self.links)
 
-    def _shrink(self, bytes_max: float) -> None:
+    def shrink(self, bytes_max: float) -> None:
         """Stop idle readers, the least used first, until all take no more than ``bytes_max``."""
         for link in sorted(self.links, key=lambda one: one.report.read_seconds):
             is_idle = not (link.report.transactions or link.report.is_borrowing)

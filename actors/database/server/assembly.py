@@ -382,6 +382,7 @@ class Assembly(Keeper):
             around.new_engine,
             after_pending=lambda task: self.submit(partial(self.machine.writer.defer, task)),
             admit=lambda size: self.machine.room.check_growth(size),
+            shrink_readers=lambda size: self.fleet.shrink(size),
         )
         self._share_machine()
         watch = DigestWatch(
