@@ -96,7 +96,8 @@ class Vector:
         if self.kind >= Kind.STRING:
             if not len(self.data):
                 return _EMPTY_BOOL
-            if self.kind is Kind.OBJECT:  # ``==`` would call a method of each reference and date
+            # ``==`` is faster for nulls, but calls a method of each reference and date.
+            if self.kind is Kind.OBJECT and self.data[0] is not None:
                 return np.fromiter(map(is_, self.data, repeat(None)), np.bool_, len(self.data))
             mask: BoolArray = (self.data == None).astype(np.bool_)  # noqa: E711
             return mask

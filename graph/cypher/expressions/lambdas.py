@@ -31,7 +31,7 @@ from rayft.graph.cypher.runtime.evaluation import (
     with_nulls,
 )
 from rayft.graph.errors import GraphError
-from rayft.graph.values.nested.base import NESTED_ROWS_MIN
+from rayft.graph.values.nested.base import NESTED_ROWS_MIN, NestedVector
 from rayft.graph.values.nested.list_operations import as_lists, flattened
 from rayft.graph.values.nested.list_tables import FlatLists
 from rayft.graph.values.nested.lists import ListVector
@@ -297,6 +297,8 @@ class ReduceNode(Compiled):
             count, steps = len(rows), min(int(left.min()), PIECE_ROWS // len(rows) or 1)
             numbers = lists.numbers.take(rows)
             block = lists.table.read(numbers, np.full(count, position), np.full(count, steps))
+            if isinstance(block, NestedVector) and count < NESTED_ROWS_MIN:
+                block = Vector(Kind.OBJECT, block.data)
             for place in range(steps):
                 elements = block.take(cast(Any, slice(place, None, steps)))
                 columns = {**used, self.variable: tightened(elements), self.accumulator: totals}

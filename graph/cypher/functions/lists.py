@@ -16,7 +16,7 @@ from rayft.graph.cypher.functions.demands import (
     walks,
 )
 from rayft.graph.cypher.functions.list_columns import element_at, ranges, tails
-from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context
+from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, paced
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
 from rayft.graph.storage.base.sorting import sorted_in_pieces
@@ -181,7 +181,12 @@ def uniform_sample(context: Context, value: Any, size: Any) -> list[Any] | None:
     if count < 0:
         raise argument_error("uniformSample", f"the size must not be negative but was {count}.")
     _check_length(context, count)
-    return context.random.choices(items, k=count) if items else None
+    if not items:
+        return None
+    drawn: list[Any] = []
+    for start in paced(range(0, count, LARGE_VALUE), context):
+        drawn += context.random.choices(items, k=min(LARGE_VALUE, count - start))
+    return drawn
 
 
 def _check_length(context: Context, count: int) -> None:

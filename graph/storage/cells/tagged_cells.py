@@ -293,7 +293,7 @@ def encode_vector(vector: Vector, heap: Heap) -> tuple[TagArray | int, IntArray]
         return tags, codes
     if isinstance(vector, TemporalVector):
         present, cells = ~vector.null_mask(), np.zeros(len(vector), dtype=np.int64)
-        cells[present] = add_temporals(heap, vector.take(present))
+        cells[present] = add_temporals(heap, vector if present.all() else vector.take(present))
         return present * np.uint8(OBJECT), cells
     if kind is Kind.OBJECT:
         return _encode_objects(vector.data.tolist(), heap)

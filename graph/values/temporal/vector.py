@@ -24,7 +24,7 @@ import numpy as np
 import numpy.typing as npt
 from neo4j.time import Date, DateTime, Duration, Time
 
-from rayft.graph.values.arrays import distinct_objects
+from rayft.graph.values.arrays import distinct_objects, stable_order
 from rayft.graph.values.temporal.values import (
     NANOS_PER_DAY,
     NANOS_PER_SECOND,
@@ -94,8 +94,8 @@ class TemporalVector(Vector):
             rows = np.flatnonzero(~self.null_mask())
             for start in range(0, len(rows), _MADE_AT_ONCE):
                 some = rows[start : start + _MADE_AT_ONCE]
-                some = some.take(np.lexsort(self.cells[some].T))
-                cells, is_new = self.cells[some], np.ones(len(some), np.bool_)
+                some = some.take(stable_order([column[some] for column in self.cells.T]))
+                cells, is_new = self.take(some).cells, np.ones(len(some), np.bool_)
                 is_new[1:] = (cells[1:] != cells[:-1]).any(axis=1)  # an expansion repeats values
                 made = np.fromiter(self._made(*cells[is_new].T.tolist()), object)
                 objects[some] = made.take(is_new.cumsum() - 1)
