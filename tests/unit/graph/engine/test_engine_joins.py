@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from engine_support import Graph
 
-from rayft.graph.cypher.expressions import collections
+from rayft.graph.cypher.expressions import membership_columns
 
 
 @pytest.mark.parametrize("condition", ["b.x = i", "b.x >= i"])
@@ -21,12 +21,12 @@ def test_a_join_in_a_subquery_sees_what_earlier_rows_wrote(condition: str) -> No
 def test_a_collected_list_is_hashed_once_for_all_chunks(monkeypatch: pytest.MonkeyPatch) -> None:
     hashed: list[int] = []
 
-    class Counted(collections.Members):
-        def __init__(self, items: Any) -> None:
-            hashed.append(len(items))
-            super().__init__(items)
+    class Counted(membership_columns._Index):
+        def _enter(self, numbers: Any, *others: Any) -> bool:
+            hashed.extend(self.table.sizes[numbers].tolist())
+            return super()._enter(numbers, *others)
 
-    monkeypatch.setattr(collections, "Members", Counted)
+    monkeypatch.setattr(membership_columns, "_Index", Counted)
     graph = Graph("UNWIND range(1, 100) AS i CREATE (:N {x: i, y: 2 * i})", chunk_rows=10)
     text = "PROFILE MATCH (a:N) WITH collect(a.x) AS xs MATCH (b:N) WHERE b.y IN xs RETURN count(b)"
     assert graph.value(text) == 50

@@ -264,7 +264,7 @@ def test_deadline() -> None:
         "UNWIND range(1, 100) AS i MATCH (a:N), (b:N), (c:N) SET a.x = b.x + i",
         # One chunk of rows, each of which may take long.
         "WITH [1] AS s, [2] AS t UNWIND range(1, 8000) AS i RETURN count(s = t)",
-        "WITH [[1]] AS s UNWIND range(1, 8000) AS i RETURN count([i] IN s)",
+        "WITH [[1], 2] AS s UNWIND range(1, 8000) AS i RETURN count([i] IN s)",
         "WITH [1] AS s UNWIND range(1, 8000) AS i RETURN count(toStringList(s))",
         "WITH [1] AS s UNWIND range(1, 8000) AS i RETURN count(s IS :: LIST<INTEGER>)",
         # One small value, which is large when written out.
