@@ -31,6 +31,7 @@ from rayft.graph.cypher.planner.matching import patterns
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.rules import (
     count_matches,
+    eager_aggregates,
     memoize,
     separate_aggregates,
     stages,
@@ -188,6 +189,7 @@ def always_memoizing() -> Iterator[None]:
         ),
         patch.multiple(memo_operator, _ROWS_MIN=0, _REPEATS_MIN=1),
         patch.object(context, "_MANY_ROWS", 0),
+        patch.multiple(eager_aggregates, _FAN_OUT_MIN=0, _ROWS_MIN=0),
         patch.object(top_below_joins, "_ROWS_MIN", 0),
     ):
         yield

@@ -136,6 +136,11 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             " RETURN a.id * b.id",
             "MATCH (:C)<-[:IN]-(a)<-[:K]-()<-[:K]-(b)<-[:K {at: 7}]-() RETURN a.id * b.id",
         ),
+        (
+            "MATCH (c:C)<--(o) WITH c, count(DISTINCT o.age) AS n MATCH (c)<--(p) RETURN p.id, n",
+            f"{_LIVES} OPTIONAL MATCH (c)<-[:IN]-(o) WITH p, c, count(DISTINCT o.age) AS n"
+            " RETURN p.id, n",
+        ),
         *(
             (
                 f"MATCH {_RISING} WHERE q.at < r.at < s.at < t.at < u.at RETURN count(*)",

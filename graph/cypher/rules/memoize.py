@@ -56,7 +56,7 @@ _FEW_ROWS = 16.0
 _ONE_DEGREE_MAX = 1.5
 _STEPS_MAX = 16
 _JOINS = (p.Apply, p.Optional, p.RollUp, p.SemiApply)
-_SEARCHES = (p.ExpandEnds, p.Repeat, p.VariableExpand)
+_SEARCHES = (p.ExpandEnds, p.Repeat, p.ShortestPath, p.VariableExpand)
 _FIRST = (*_JOINS, *_SEARCHES, p.Expand, p.IndexRange, p.IndexSeek)
 
 

@@ -13,6 +13,7 @@ from rayft.graph.cypher.rules.columns import prune_columns
 from rayft.graph.cypher.rules.consecutive_creates import consecutive_creates
 from rayft.graph.cypher.rules.count_matches import count_matches
 from rayft.graph.cypher.rules.count_store import count_store
+from rayft.graph.cypher.rules.eager_aggregates import eager_aggregates
 from rayft.graph.cypher.rules.ends import ends
 from rayft.graph.cypher.rules.index_order import index_order
 from rayft.graph.cypher.rules.kept_order import kept_order
@@ -82,6 +83,7 @@ RULES: dict[str, _Rule] = {
         p.RollUp,
     ),
     "ends": _with_any(lambda plan, _: ends(plan), p.Aggregation, p.Distinct),
+    "eager_aggregates": _at_each_node(eager_aggregates, p.Aggregation),
     "memoize": _with_any(
         lambda plan, given: memoize(plan, given.names, given.statistics),
         p.Apply,

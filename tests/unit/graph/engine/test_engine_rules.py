@@ -115,6 +115,17 @@ STATEMENTS = {
             for values in ("[1, 1.0, 1, true, null]", "[0.0, -0.0, 0.0]", "[[1], [1.0], [1], null]")
         ),
     ],
+    "eager_aggregates": [
+        f"MATCH (a)--(b) WITH a, b SKIP 0 {branch} RETURN {items}"
+        for branch in ("MATCH (b)-->(c)", "OPTIONAL MATCH (b)<--(c:M)")
+        for items in (
+            "b, count(*), count(c), count(DISTINCT c), sum(c.i), sum(DISTINCT c.i), avg(c.i)",
+            "a, count(*), min(c.i), max(c.i)",
+            "a, count(DISTINCT c)",
+            "a, avg(c.i)",
+            "b, count(DISTINCT ticket())",
+        )
+    ],
     "kept_order": [
         "MATCH (m) WITH m ORDER BY m.i OPTIONAL MATCH (m)-->(t:T) RETURN m.i, count(DISTINCT [t])"
     ],
