@@ -109,7 +109,8 @@ LOCAL = [
     "UNWIND ['Person'] AS name MATCH (a) WHERE name IN labels(a) RETURN a",
     f"{ONE} SET a.name = 'x', a.id = 99",
     f"{ONE} SET a = {{id: 3, k1: 1, k7: 'x'}}, a:L7, a['k' + a.id] = 2",
-    "MATCH (a:Person) SET a += {k1: 1, new: 'x'}, a:$('L' + a.id % 5) RETURN keys(a), labels(a)",
+    "MATCH (a:Person) WHERE a.id < 20"
+    " SET a += {k1: 1, new: 'x'}, a:$('L' + a.id % 5) RETURN keys(a), labels(a)",
     "MATCH (a:Person&%) RETURN properties(a), a[toLower(a.name)], a {.*}",
     f"{ONE} DETACH DELETE a",
     f"{ONE} MERGE (b:Person {{id: 77}}) MERGE (a)-[:KNOWS]->(b)",

@@ -87,6 +87,7 @@ ALLOWED_IMPORTS: dict[str, str] = {
     "graph/storage/index/neighbours.py:threading": "large indexes are completed beside the writes",
     "graph/storage/writes/index_upkeep.py:threading": "large indexes are filled beside the writes",
     "graph/values/values.py:uuid": "a UUID is a value; none is drawn there",
+    "graph/storage/adjacency/matrices.py:threading": "several threads may need one matrix at once",
     "graph/storage/base/copies.py:threading": "threads share one limit on derived arrays",
     "graph/storage/cells/chunked.py:threading": "several threads may be first to read a chunk",
     "graph/storage/stored/parts.py:threading": "several threads may be first to use a piece",
