@@ -97,34 +97,6 @@ def test_reads_see_each_write_and_algorithms_run(cluster: Cluster, driver: neo4j
 
 
 @pytest.mark.extended
-def test_servers_and_readers_keep_to_a_renamed_directory(
-    cluster: Cluster, driver: neo4j.Driver
-) -> None:
-    live = cluster.place.data
-    old = live.rename(live.with_name("old"))
-    others = [live / f"server_{server}" for server in SERVERS]
-    for other in others:
-        other.mkdir(parents=True)
-    try:
-        reader = reader_of(driver)
-        rows(driver, "CREATE (:Moved)")
-        with driver.session() as session:
-            values(session, "CREATE SNAPSHOT")
-        count = "MATCH (n:Moved) WITH count(n) AS count RETURN count, process()"
-        eventually(lambda: rows(driver, count) == [[1, reader]], "the reader answers")
-        psutil.Process(reader).kill()
-        logs = list(old.glob("*/log/server.log"))
-        eventually(
-            lambda: any("no longer the directory" in log.read_text() for log in logs),
-            "a new reader refuses the other directory",
-        )
-        assert rows(driver, "MATCH (n:Moved) DELETE n RETURN count(*)") == [[1]]
-        assert sorted(live.rglob("*")) == others
-    finally:
-        live.rename(live.with_name("other"))
-        old.rename(live)
-
-
 def test_readers_make_backups(cluster: Cluster, driver: neo4j.Driver) -> None:
     command, folder = (
         [sys.executable, "-m", "rayft.actors.cli", "backup"],
@@ -178,3 +150,32 @@ def test_a_reader_ends_with_its_server(cluster: Cluster, driver: neo4j.Driver) -
     cluster.wait_until_whole()
     eventually(lambda: item(driver, "readers") == len(SERVERS), "each server has a reader again")
     assert reader_of(driver) != process.pid
+
+
+# This comes after a server's restart: each early death of a reader delays the next one.
+def test_servers_and_readers_keep_to_a_renamed_directory(
+    cluster: Cluster, driver: neo4j.Driver
+) -> None:
+    live = cluster.place.data
+    old = live.rename(live.with_name("old"))
+    others = [live / f"server_{server}" for server in SERVERS]
+    for other in others:
+        other.mkdir(parents=True)
+    try:
+        reader = reader_of(driver)
+        rows(driver, "CREATE (:Moved)")
+        with driver.session() as session:
+            values(session, "CREATE SNAPSHOT")
+        count = "MATCH (n:Moved) WITH count(n) AS count RETURN count, process()"
+        eventually(lambda: rows(driver, count) == [[1, reader]], "the reader answers")
+        psutil.Process(reader).kill()
+        logs = list(old.glob("*/log/server.log"))
+        eventually(
+            lambda: any("no longer the directory" in log.read_text() for log in logs),
+            "a new reader refuses the other directory",
+        )
+        assert rows(driver, "MATCH (n:Moved) DELETE n RETURN count(*)") == [[1]]
+        assert sorted(live.rglob("*")) == others
+    finally:
+        live.rename(live.with_name("other"))
+        old.rename(live)
