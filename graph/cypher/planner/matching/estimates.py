@@ -148,7 +148,9 @@ class Estimates:
             len(types := self.types.get(name, ())) == 1
             and statistics.type_count(types[0]) >= _SAMPLED_MIN
         ):
-            return statistics.values("relationship", types[0], value.key)
+            # A pattern of one relationship has no order that would be worth this sample.
+            is_alone = len(self.types) == 1
+            return None if is_alone else statistics.values("relationship", types[0], value.key)
         if name not in self.labels or statistics.nodes < _SAMPLED_MIN:
             return None
         present, distinct = statistics.values("node", label := self.label(name), value.key)
