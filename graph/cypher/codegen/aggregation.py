@@ -27,10 +27,10 @@ from rayft.graph.cypher.codegen.run import FunctionRun
 from rayft.graph.cypher.codegen.source import tuple_of
 from rayft.graph.cypher.functions.aggregates import (
     Aggregate,
-    CollectAggregate,
     CountAggregate,
     make_aggregate,
 )
+from rayft.graph.cypher.functions.aggregates_lists import CollectAggregate
 from rayft.graph.values.semantics import group_key
 from rayft.graph.values.vector import Kind
 
