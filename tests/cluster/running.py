@@ -106,6 +106,8 @@ class Place:
         self.path = Path(tempfile.mkdtemp(prefix="rt-", dir="/tmp")).resolve()
         self._owned = _owned(self.path)
         (self.path / "home").mkdir()
+        # Without this file, an unpatched Ray asks the metadata services of clouds where it runs.
+        (self.path / "home/ray_bootstrap_config.yaml").write_text("provider: {type: local}\n")
         self._commands: list[Command] = []
 
     @property
@@ -119,6 +121,7 @@ class Place:
         here = str(self.path)
         return {**kept, "PYTHONPATH": search, "HOME": f"{here}/home", "TMPDIR": here} | {
             "RAY_TMPDIR": here,
+            "RAY_USAGE_STATS_ENABLED": "0",
             "PYTHONUNBUFFERED": "1",
         }
 
