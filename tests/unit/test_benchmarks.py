@@ -27,6 +27,7 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
     "memory": (["--nodes=1000", "--degree=3"], {}, 4),
     "merges": (["5000"], {}, 2),
     "neighbours": (["200"], {}, 30),
+    "refresh": (["1000"], {}, 3),
     "projections": (["--relationships=1000"], {}, 4),
     "request_path": ([], {}, 8),
     "small_statements": (["200"], {"_DRAWS": 3}, 20),
