@@ -112,9 +112,14 @@ def _narrowing(own: Iterable[Privilege], counted: set[Privilege]) -> Iterator[Pr
 
     They take the place of the rules for ``*`` there too, but allow nothing that those do not.
     """
+    ruled = {(one.element, one.name) for one in counted}
+    for_all = {(one.element, one.key) for one in counted if not one.name}
+    for_all -= {(one.element, one.key) for one in counted if not one.name and one.denied}
     for one in own:
-        if one.action is _P.MEMGRAPH and one.name and not one.denied and one not in counted:
-            is_covered = structs.replace(one, name="", label_set="") in counted
+        if one.action is not _P.MEMGRAPH or one.denied:
+            continue
+        if one.name and (one.element, one.name) not in ruled:
+            is_covered = (one.element, one.key) in for_all
             yield one if is_covered else structs.replace(one, key="")
 
 

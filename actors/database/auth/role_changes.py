@@ -13,6 +13,8 @@ from itertools import product
 from math import prod
 from typing import Any, Final, TypeAlias
 
+from msgspec import structs
+
 from rayft.actors.database.auth.memgraph_privileges import NO_DEFAULT_DATABASE, is_access
 from rayft.actors.database.auth.permissions import Allowed, Permissions
 from rayft.actors.database.auth.roles import (
@@ -245,6 +247,8 @@ def _rules_as_in_memgraph(
     subjects = {_subject(change, one) for one in named}
     theirs = [one for one in held if one.action is PrivilegeAction.MEMGRAPH]
     replaced = tuple(one for one in theirs if _subject(change, one) in subjects)
+    if change.verb == "REVOKE" and change.is_label_set:
+        replaced += _granted_singly(named, held)
     if change.verb == "REVOKE" and not replaced:
         _check_no_other_rule_grants(named, theirs)
     if change.verb.startswith("REVOKE"):
@@ -267,6 +271,13 @@ def _subject(change: ChangePrivileges, one: Privilege) -> tuple[object, ...]:
         return one.element, one.name, one.label_set
     is_revoked_denial = change.verb == "REVOKE DENY" and one.denied
     return one.element, one.name, one.label_set, one.key, is_revoked_denial
+
+
+def _granted_singly(named: _Privileges, held: Collection[Privilege]) -> _Privileges:
+    """The permissions that each name of a list has by its own rule, as format 6 stored a list."""
+    singles = [structs.replace(one, label_set="") for one in named if not one.denied]
+    incomplete = {one.key for one in singles if one not in held}
+    return tuple(one for one in singles if one.key not in incomplete)
 
 
 def _check_no_other_rule_grants(named: _Privileges, held: Iterable[Privilege]) -> None:

@@ -230,6 +230,17 @@ def test_a_users_own_rule_narrows_a_role_in_each_database(site):
 
 
 @pytest.mark.parametrize(
+    ("rule", "sees"), [(f"DENY READ {NODES} *", []), (f"GRANT CREATE {NODES} :Secret", "p")]
+)
+def test_a_users_own_rule_does_not_widen_a_role_in_another_database(site, rule, sees):
+    user = Person(site, "GRANT DATABASE tenant TO $r, $s", "GRANT MATCH TO $r", *EVERYTHING)
+    user.run(f"{rule} TO $s", "SET ROLE FOR $u TO $r, $s")
+    assert user.sees("tenant") == sees
+    user.run(f"GRANT READ {NODES} :Secret TO $u")
+    assert user.sees("tenant") == sees
+
+
+@pytest.mark.parametrize(
     ("script", "sees"),
     [
         ("GRANT READ @ :Point; REVOKE * @ *", []),
@@ -247,6 +258,16 @@ def test_which_rules_a_statement_replaces(site, script, sees):
     texts = script.replace("@", NODES).split("; ")
     statements = (f"{text} {'FROM' if 'REVOKE' in text else 'TO'} $r" for text in texts)
     assert Person(site, "GRANT MATCH TO $r", *statements).sees() == sees
+
+
+@pytest.mark.parametrize("is_granted_again", [False, True])
+def test_a_list_that_was_granted_in_format_6_can_be_revoked(site, is_granted_again):
+    as_stored = (f"GRANT READ {NODES} :{label} TO $r" for label in ("Point", "Secret"))
+    user = Person(site, "GRANT MATCH TO $r", *as_stored)
+    if is_granted_again:
+        user.run(f"GRANT READ {NODES} :Point, :Secret TO $r")
+    user.run(f"REVOKE READ {NODES} :Point, :Secret FROM $r")
+    assert user.sees() == []
 
 
 def test_a_part_of_a_rule_cannot_be_revoked(site):
