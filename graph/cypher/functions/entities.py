@@ -131,7 +131,10 @@ def _labels(context: Context, arguments: Sequence[Vector], length: int) -> Vecto
     if length < NESTED_ROWS_MIN:
         return Vector.objects([list(names) for names in sets]).take(numbers)
     counts = np.fromiter(map(len, sets), np.int64, len(sets))
-    return ListVector(numbers, FlatLists(counts, _coded(list(chain.from_iterable(sets)))))
+    names = list(chain.from_iterable(sets))
+    # Codes save work where nodes share their lists. Elsewhere they only take memory.
+    elements = _coded(names) if 2 * len(sets) <= length else Vector.objects(names, Kind.STRING)
+    return ListVector(numbers, FlatLists(counts, elements))
 
 
 def _coded(names: Sequence[str]) -> Vector:
