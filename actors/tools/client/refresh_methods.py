@@ -43,7 +43,8 @@ class RefreshMethods:
         transactions, with the deletions last; in a ``branch``, the merge makes it one.
 
         Args:
-            frame, label, key: as for ``import_nodes``.
+            frame, label, key: as for ``import_nodes``. Of several labels, the first says which
+                nodes the frame stands for: ``["Person", "Pilot"]`` deletes all other persons.
             dry_run: only report what would be done.
             max_removed: the greatest fraction of the label that may be deleted; 1 allows all.
 

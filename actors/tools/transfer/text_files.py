@@ -60,6 +60,7 @@ class TextFile:
 
     def _look_through(self) -> int:
         self.quotes = 0
+        self.unended_line = ""  # what follows the last line break
         decoder = codecs.getincrementaldecoder(self.encoding)()
         lines = 0
         with open_bytes(self.path) as file:
@@ -69,6 +70,8 @@ class TextFile:
                     text = decoder.decode(piece, final=not piece)
                     lines += text.count("\n")
                     self.quotes += text.count('"')
+                    last = (self.unended_line + text).rpartition("\n")[2]
+                    self.unended_line = last.rpartition("\r")[2][-_PIECE_BYTES:]
                 except UnicodeDecodeError as error:
                     before = error.object[: error.start]
                     raise self._wrong(lines + before.count(b"\n") + 1, error) from None

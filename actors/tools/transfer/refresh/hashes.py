@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import secrets
 from collections.abc import Iterable
+from operator import length_hint
 from typing import Any, Final
 
 import numpy as np
@@ -27,7 +28,10 @@ _NULL: Final = hash(None)
 def cell_hashes(vector: Vector) -> IntArray:
     """The hash of each value of a property column."""
     if vector.kind is Kind.STRING:
-        return np.fromiter(map(hash, vector.data.tolist()), np.int64, len(vector))
+        # Python hashes the bytes of a string, which are the same for "an" and for U+6E61.
+        texts, count = vector.data.tolist(), len(vector)
+        lengths = np.fromiter(map(length_hint, texts), np.int64, count)  # 0 for None
+        return np.fromiter(map(hash, texts), np.int64, count) ^ lengths
     if vector.typed:
         bits = vector.data.view(np.int64) if vector.kind is Kind.FLOAT else vector.data
         hashes: IntArray = bits.astype(np.int64, copy=False) ^ _SEEDS[vector.kind]

@@ -83,34 +83,48 @@ class Matcher:
 
     def settle(self) -> IntArray:
         """Pair the rows that have found no equal, and return the id of every row so far."""
-        ids = joined_ids(self._ids)
+        ids, settled = joined_ids(self._ids), []
         for shape in list(self._unequal):
             rows = _joined(self._unequal.pop(shape))
             numbers = rows.ids - NEW
             if shape.key or rows.ends:
-                self._pair(rows, shape)
+                stored = self.stored(shape.names[0])
+                stored.claimed[self._pair(rows, shape, stored, stored.claimed)] = True
             ids[numbers] = rows.ids
             self.changes[shape.names[0]].rows.append(rows)
+            settled.append((shape, rows, numbers))
+        # A row with a new first label keeps the node that one of its other labels would remove.
+        for shape, rows, numbers in settled:
+            changes = self.changes[shape.names[0]]
+            for label in shape.names[1:]:
+                if shape.key and label in self.changes and len(rows.added):
+                    stored = self.stored(label)
+                    places = self._pair(rows, shape, stored, np.isin(stored.ids, ids))
+                    changes.also_changed = joined_ids([changes.also_changed, stored.ids[places]])
+                    ids[numbers] = rows.ids
         self._ids = [ids]
         return ids
 
-    def _pair(self, rows: Rows, shape: _Shape) -> None:
-        stored = self.stored(shape.names[0])
-        free = np.flatnonzero(~stored.claimed)
+    def _pair(self, rows: Rows, shape: _Shape, stored: Stored, is_taken: BoolArray) -> IntArray:
+        """Give new rows the members of ``stored`` that they change, and return their places."""
+        free = np.flatnonzero(~is_taken)
         for theirs, ours in zip(stored.ends, rows.ends, strict=True):
             free = free[np.isin(theirs[free], ours)]
         if not len(free):
-            return
+            return free
         key = [name for name in shape.key if name in rows.properties]
         ends = [ids[free] for ids in stored.ends]
         old_cells, old = self._read(stored.ids[free], ends, shape.columns, key)
         new = identities(rows.ends, [rows.properties[name] for name in key])
+        for number in np.flatnonzero(rows.ids < NEW).tolist():
+            new[number] = None  # the row is paired already
         new_cells = _cells(rows, shape.columns)
         found = paired(new, new_cells, old, old_cells)
         numbers = np.flatnonzero(found >= 0)
         places = free[found[numbers]]
-        rows.ids[numbers], stored.claimed[places] = stored.ids[places], True
+        rows.ids[numbers] = stored.ids[places]
         _mark(rows, numbers, shape.columns, new_cells[numbers] != old_cells[found[numbers]])
+        return places
 
     def _read(
         self, ids: IntArray, ends: Sequence[IntArray], columns: Sequence[str], key: Sequence[str]
@@ -144,8 +158,7 @@ def _cells(rows: Rows, columns: Sequence[str]) -> IntArray:
 
 def _mark(rows: Rows, numbers: IntArray, columns: Sequence[str], differs: BoolArray) -> None:
     for name, column in zip(columns, differs.T, strict=True):
-        rows.differs[name] = np.zeros(len(rows.ids), np.bool_)
-        rows.differs[name][numbers] = column
+        rows.differs.setdefault(name, np.zeros(len(rows.ids), np.bool_))[numbers] = column
 
 
 def _taken(rows: Rows, numbers: IntArray) -> Rows:

@@ -53,6 +53,12 @@ def refresh_plan(
             "a refresh takes tables whose rows it can find in the graph again. Scripts, files of a "
             f"whole graph, and :ID columns without a name have no stored keys. {_NOT_DONE}"
         )
+    for mapped in plan.tables:
+        if mapped.table.truncated and not mapped.mapping.skip_footer:
+            raise FileProblem(
+                f"{mapped.table.truncated[0]} seems to be cut off: its last row lacks cells and a "
+                f"line break. If the file is complete, end it with a line break. {_NOT_DONE}"
+            )
     goes_on(database, [])
     return refresh_tables(database, plan.tables, options, progress)
 

@@ -77,12 +77,20 @@ class CsvTable(Table):
         lines = max(sum(file.lines - 1 for file in self._files) - self._layout.header_line, 0)
         super().__init__(table_name(paths[0]), str(paths[0]), self._layout.header, lines, paths)
         self.notes += layout.notes
+        self.truncated = [file.path for file in self._files if self._is_short(file.unended_line)]
         if not dialect:
             self.notes += filter(None, dict.fromkeys(found.note for found in self._dialects))
         if all(found.name == "text" for found in self._dialects):
             self.null_marks = frozenset() if dialect else ZERO_DATES | {NULL_CELL}
         # Spreadsheets write semicolons where the comma is the decimal separator.
         self.decimal_is_unknown = self._layout.delimiter == ";"
+
+    def _is_short(self, line: str) -> bool:
+        """Whether a line is a record with fewer cells than the header."""
+        parts = line.split('"')
+        if not line.strip() or _LAST_LINE.fullmatch(line) or len(parts) % 2 == 0:
+            return False  # with an odd quote, the record has begun on an earlier line
+        return "".join(parts[::2]).count(self._layout.delimiter) + 1 < len(self.header)
 
     def blocks(self) -> Iterator[Block]:
         for file, dialect in zip(self._files, self._dialects, strict=True):

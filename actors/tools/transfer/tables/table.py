@@ -64,6 +64,7 @@ class Table:
         self.row_count = row_count  # an estimate, unless ``is_counted``
         self.paths = list(paths)
         self.notes: list[str] = []
+        self.truncated: list[Path] = []  # the files that seem to end in the middle of a row
 
     def blocks(self) -> Iterator[Block]:
         """Yield all rows in blocks. Raises ``FileProblem`` if the rest cannot be read."""

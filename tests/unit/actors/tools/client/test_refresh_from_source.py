@@ -265,6 +265,34 @@ def test_bad_files_change_nothing(db: rayft.Database) -> None:
     assert (done.removed, done.skipped, done.detached) == (2, 1, 0)
 
 
+def test_a_file_that_ends_within_a_row_deletes_nothing(db: rayft.Database) -> None:
+    path, whole = Path("teams.csv"), 'id,name,town\n1,Red,Ely\n2,"Blue, dark",Rye\n3,Tan,"A\nyr"'
+    path.write_text(whole)
+    db.refresh_files(path)
+    for end in (',"Blue', ",Rye"):
+        path.write_text(whole.partition(end)[0])
+        with pytest.raises(rayft.FrameError, match="cut off"):
+            db.refresh_files(path)
+    path.write_text(path.read_text() + "\n")
+    assert counts(db.refresh_files(path)) == (0, 1, 1, 1)
+
+
+def test_a_node_with_a_new_first_label_stays_the_same_node(db: rayft.Database) -> None:
+    files(all="id:ID,:LABEL,v 1,P,a 2,P,a 3,P,a 4,A;P,a")
+    db.import_files(".")
+    db.query("MATCH (n) SET n.score = n.id")
+    files(all="id:ID,:LABEL,v 1,A;P,a 2,A;P,b 3,P,a 4,A;P,c 5,A;P,d")
+    done = db.refresh_files(".")
+    assert (counts(done.labels["A"]), counts(done.labels["P"])) == ((1, 3, 0, 0), (0, 0, 0, 1))
+    found = rows(db, "MATCH (n:A:P) RETURN n.score, n.v")
+    assert found == [["1", "a"], ["2", "b"], ["4", "c"], [None, "d"]]
+
+
+def test_strings_with_the_same_bytes_differ(db: rayft.Database) -> None:
+    db.import_nodes([{"id": 1, "v": "an"}], "A", key="id")
+    assert db.refresh_nodes([{"id": 1, "v": b"an".decode("utf-16")}], "A", key="id").changed == 1
+
+
 def test_a_foreign_key_without_its_node_stays_a_current_property(db: rayft.Database) -> None:
     options: dict[str, Any] = {"reference": "players.team_id=Team", "skip_missing_nodes": True}
     files(**TEAMS, players="id,team_id 4,1 5,1 6,44 7,44 8,44")
