@@ -76,7 +76,6 @@ class InProcessDatabase:
 
     server: InProcessServer
     gateway: InProcessGateway
-    direct_reads: DirectReads
 
     def __init__(
         self, root: Path, settings: Mapping[str, Any], access: Access, *, temporary: bool
@@ -90,6 +89,7 @@ class InProcessDatabase:
         self.failure: BaseException | None = None
         self.closing = threading.Event()
         self.closed = threading.Event()
+        self.direct_reads: DirectReads | None = None
         self.is_open = False
         self.is_released = False  # it is closed because none of its users was in use
         self._directory: DataDirectory | None = None  # while it is locked
@@ -196,6 +196,10 @@ class InProcessDatabase:
         finally:
             self.is_open = False
             self.closing.set()
+            # Closed handles and the registry keep this object, but must not keep the graphs.
+            self.direct_reads = None
+            if hasattr(self, "server"):
+                del self.server
             self.closed.set()
             self._started.set()
 

@@ -95,7 +95,7 @@ class InProcessGateway:
         """Begin to take clients for ``server``."""
 
         async def status() -> dict[str, Any]:
-            return server_status(server.assembly, {})
+            return server_status(self._server.assembly, {})
 
         self._server = server
         actor = SimpleNamespace(status=SimpleNamespace(remote=status))  # see ``call_actor``
@@ -119,6 +119,7 @@ class InProcessGateway:
             self._start(self._end_clients())
             self._thread.join()
             self._server.assembly.executor.transactions.close_clients(self._key)
+            del self._server  # closed handles keep the gateway
         for one in self._handle_sockets:  # a forked child may keep the gateway's end open
             with suppress(OSError):
                 one.shutdown(socket.SHUT_RDWR)

@@ -79,7 +79,8 @@ class Registry:
 
     def memory_pools(self) -> list[MemoryPool]:
         databases = list(self._databases.values())
-        return [one.server.assembly.executor.memory for one in databases if one.is_open]
+        servers = (getattr(one, "server", None) for one in databases if one.is_open)
+        return [server.assembly.executor.memory for server in servers if server is not None]
 
 
 REGISTRY = Registry()

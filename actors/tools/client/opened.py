@@ -116,10 +116,11 @@ class DirectoryPool(ConnectionPool):
         self, text: str, parameters: Mapping[str, Any], database: str | None, timeout_ms: int
     ) -> tuple[list[str], Rows] | None:
         server, connection = self.own_server(), self._greeted
-        if server is None or connection is None or self.closed:
+        reads = None if server is None else server.direct_reads
+        if reads is None or connection is None or self.closed:
             return None
         values = partial(packed, parameters, DIALECT)
-        result = server.direct_reads.run(text, values, database, self.bookmark, timeout_ms)
+        result = reads.run(text, values, database, self.bookmark, timeout_ms)
         if result is None:
             return None
         if result.log_index > self.bookmark:

@@ -78,6 +78,20 @@ def test_a_temporary_database_leaves_nothing_behind() -> None:
     assert len(os.listdir("/dev/fd")) <= descriptors
 
 
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_closed_handle_keeps_no_graph(tmp_path: Path, shared: bool) -> None:
+    def is_freed() -> bool:
+        gc.collect()
+        return assembly() is None and replica() is None
+
+    with rayft.open(tmp_path, shared=shared) as db:
+        db.serve(0)
+        db.query("CREATE ()")
+        assembly = weakref.ref(db._pool.own_server().server.assembly)
+        replica = weakref.ref(assembly().replica)
+    eventually(is_freed, "the server is freed, with its mapped files", 10)
+
+
 def test_a_dropped_handle_closes_its_database_unless_that_is_served() -> None:
     db = rayft.open()
     address, served = db.serve(), db._pool._database
