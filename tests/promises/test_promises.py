@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
+from neo4j import Query
 from neo4j.exceptions import Neo4jError
 
 from rayft import RayftError
@@ -235,6 +236,20 @@ def test_a_statement(server, way, promise):
 def test_a_command_that_the_gateway_answers_knows_its_user(server):
     text = "SHOW CURRENT USER YIELD user WHERE user = username() RETURN user, roles()"
     assert server.drivers["bo"].execute_query(text).records[0].values() == ["bo", ["writer"]]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(
+    "command", ["SHOW CURRENT USER YIELD user", "CALL dbms.showCurrentUser() YIELD username"]
+)
+def test_a_command_that_the_gateway_answers_keeps_to_its_limits(server, command):
+    large = f"size(replace('{'x' * 1024}', 'x', '{'y' * 1024 * (QUERY_MIB + 1)}'))"
+    slow = "reduce(a = 0, i IN range(1, 300) | reduce(b = a, j IN range(1, 300) | b + j))"
+    with server.drivers["bo"].session() as session:
+        with pytest.raises(Neo4jError, match="memory budget"):
+            session.run(f"{command} RETURN {large} AS n").consume()
+        with pytest.raises(Neo4jError, match="ran longer"):
+            session.run(Query(f"{command} RETURN {slow}", timeout=0.001)).consume()
 
 
 # --- The suite itself -----------------------------------------------------------------------------

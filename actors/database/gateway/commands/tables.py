@@ -30,6 +30,7 @@ Table: TypeAlias = tuple[list[str], list[list[Any]]]
 
 # The engine has only the rows of a command to work on here, and shares a process with all clients.
 ENGINE_SECONDS_MAX = 30.0
+ENGINE_BYTES_MAX = 2**30
 
 _OF_DRIVERS = ("dbms.routing.", "dbms.cluster.routing.", "rayft.handle.")
 
@@ -81,9 +82,16 @@ async def run_engine(context: Context, run: Callable[..., Result]) -> Table:
                 return Caller(user["name"], roles=tuple(user["roles"]))
             return Caller()
 
-        deadline = time.monotonic() + ENGINE_SECONDS_MAX
+        _engine()  # its import takes none of the first command's time
+        settings = context.caller.router.delivery.queries
+        seconds = min(settings.seconds(context.step.timeout_ms), ENGINE_SECONDS_MAX)
         limits = QueryLimits(
-            time.monotonic, deadline, cancelled.is_set, authorize=authorize, caller=caller
+            clock=time.monotonic,
+            deadline_s=time.monotonic() + seconds,
+            cancelled=cancelled.is_set,
+            memory_bytes_max=min(settings.bytes_max, ENGINE_BYTES_MAX),
+            authorize=authorize,
+            caller=caller,
         )
         result = run(now=time.time_ns(), random=random.Random(), limits=limits)  # noqa: S311
         return list(result.fields), [list(row) for row in result.rows()]

@@ -44,6 +44,7 @@ class Execute(Step):
     database: str = ""  # that of its USE clause or its session; empty for the home database
     database_named: bool = False  # BEGIN, RUN or a USE clause has named that database
     shown_database: str = DEFAULT_DATABASE  # the name for its summary; empty if it is not known
+    timeout_ms: int = 0  # that the client has asked for
 
 
 class Apply(Step):

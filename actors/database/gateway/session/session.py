@@ -449,6 +449,7 @@ class Session:
             step = Execute(command, statement, not begin.autocommit, begin.read_only, held)
             step.database, step.shown_database = database, self._reached
             step.database_named = self._database_named or use is not None
+            step.timeout_ms = begin.timeout_ms
             outcome = yield step
             if isinstance(outcome, Reply):
                 return Result(outcome)

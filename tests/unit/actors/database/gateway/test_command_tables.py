@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 
+from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
 from rayft.actors.database.gateway.commands import tables
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.errors import CypherError, LimitError
@@ -17,7 +18,12 @@ from rayft.graph.errors import CypherError, LimitError
 SERVERS = (["id", "role"], [[1, "leader"], [2, "follower"], [3, "follower"]])
 # A client without a user, whose privileges no server is asked for.
 CLIENT = SimpleNamespace(login=SimpleNamespace(number=tables.CLUSTER), impersonated="")
-CONTEXT = SimpleNamespace(parameters={"role": "leader"}, caller=SimpleNamespace(client=CLIENT))
+ROUTER = SimpleNamespace(delivery=SimpleNamespace(queries=DEFAULT_QUERIES))
+CONTEXT = SimpleNamespace(
+    parameters={"role": "leader"},
+    caller=SimpleNamespace(client=CLIENT, router=ROUTER),
+    step=SimpleNamespace(timeout_ms=0),
+)
 
 
 def select(clauses: str, table: tables.Table = SERVERS, **columns: Any) -> tables.Table:
