@@ -50,7 +50,7 @@ class RefreshMethods:
 
         Raises:
             FrameError: a row is bad or too much would be deleted, and nothing was written; or a
-                row breaks a constraint, and nothing was deleted. The message says which.
+                write breaks a constraint or lacks a privilege. The message says what stays.
             QueryError, NotReachable: a part may have been written. The same call completes it.
         """
         from rayft.actors.tools.client.bulk.frame_import import refresh_nodes

@@ -26,6 +26,7 @@ from rayft.graph.errors import GraphError
 __all__ = ["RefreshOptions", "refresh_plan", "refresh_tables"]
 
 _NOT_DONE: Final = "Nothing was written."
+_REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,9 +146,10 @@ def _writing(state: str) -> Iterator[None]:
     try:
         yield
     except (FileProblem, GraphError, ImportStopped, Neo4jError) as error:
-        if isinstance(error, Neo4jError) and not (error.code or "").startswith(OF_ROWS):
+        if isinstance(error, Neo4jError) and not (error.code or "").startswith(_REFUSALS):
             raise
-        reason = str(getattr(error, "message", None) or error).partition("\n")[0].rstrip(".")
+        reason = str(getattr(error, "message", None) or error).partition("\n")[0]
+        reason = reason.replace(" Nothing was done.", "").rstrip(".")  # true only of one batch
         raise ImportStopped(
             f"{reason}. The refresh stopped: its earlier writes stay, and {state}. Remove the "
             "cause and refresh again."
