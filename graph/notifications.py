@@ -13,6 +13,7 @@ from typing import NamedTuple
 __all__ = [
     "NO_DIMENSIONS",
     "UNKNOWN_TYPE",
+    "VECTOR_NOT_INDEXED",
     "Notification",
     "Position",
     "ignored",
@@ -72,6 +73,9 @@ def ignored(command: str, why: str) -> Notification:
     )
 
 
+VECTOR_NOT_INDEXED = "Schema.VectorNotIndexed"
+
+
 def wrong_dimensions(index: str, key: str, wanted: int, length: int) -> Notification:
     """The warning that a statement has stored a vector which its index does not take."""
     why = (
@@ -79,7 +83,7 @@ def wrong_dimensions(index: str, key: str, wanted: int, length: int) -> Notifica
         f" length {length}. It is stored, but no search finds it. Set a vector of the right length."
     )
     title = "A vector does not fit its index."
-    return Notification("Schema.VectorNotIndexed", title, why, "SCHEMA", "01000", f"warn: {why}")
+    return Notification(VECTOR_NOT_INDEXED, title, why, "SCHEMA", "01000", f"warn: {why}")
 
 
 NO_DIMENSIONS = Notification(

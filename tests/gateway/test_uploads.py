@@ -9,6 +9,7 @@ from base64 import b64encode
 import neo4j
 import pytest
 
+import rayft
 from tests.gateway.running import GatewayProcess
 
 pytestmark = pytest.mark.extended
@@ -54,6 +55,23 @@ def upload(gateway, user, name, data=PEOPLE, flags="") -> tuple[int, str]:
 def test_rights_names_and_flags(gateway, user, name, flags, status, part) -> None:
     answer = upload(gateway, user, name, flags=flags)
     assert answer[0] == status and part in answer[1], answer
+
+
+def test_a_vector_of_the_wrong_length_is_warned_of(gateway) -> None:
+    script = b"""CREATE VECTOR INDEX FOR (n:V) ON n.e
+        OPTIONS {indexConfig: {`vector.dimensions`: 2}}; CREATE (:V {e: [1]});"""
+    assert "has length 1" in upload(gateway, "ada", "vectors.cypher", script)[1]
+
+
+def test_a_refresh_that_lacks_a_right_says_what_stays(gateway) -> None:
+    address = f"bolt://127.0.0.1:{gateway.port}"
+    with rayft.connect(address, auth=("ada", "password")) as db:
+        db.query("CREATE (:Secret {id: 7})")
+    with rayft.connect(address, auth=("cy", "password")) as db:
+        with pytest.raises(rayft.FrameError, match=r"not allowed.*earlier writes stay") as caught:
+            db.refresh_nodes([{"id": 7, "v": 1}, {"id": 8, "v": 1}], "Secret", key="id")
+        assert "Nothing was done" not in str(caught.value)
+        assert db.query("MATCH (n:Secret) RETURN n.v").single()[0] == 1
 
 
 def test_too_much_is_refused_and_the_next_upload_shows_its_progress(gateway) -> None:

@@ -231,6 +231,8 @@ def _import(files: tuple[Any, ...], address: str, database: str | None, **flags:
     with _failures(), ExitStack() as stack:
         optional = bool(only_reads) and not flags["refresh"]
         cluster = _cluster(stack, address, database, writes=not only_reads, optional=optional)
+        if cluster:
+            stack.callback(_print_warnings, cluster)
         nested = stores_nested(cluster)
         found, saved = open_files(() if source else files, flags, options, nested)
         if cluster and cleans and not only_reads:
@@ -300,6 +302,11 @@ def _cluster(
             raise
     click.echo(f"note: {address} cannot be asked, so the graph is taken to be empty", err=True)
     return None
+
+
+def _print_warnings(cluster: Cluster) -> None:
+    for line in cluster.warnings:
+        click.echo(line, err=True)
 
 
 def _run(cluster: Cluster, plan: Plan, flags: dict[str, Any]) -> None:

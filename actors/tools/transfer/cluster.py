@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
 import neo4j
 from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.bolt import status as codes
+from rayft.graph.notifications import VECTOR_NOT_INDEXED
 
-__all__ = ["Cluster", "Database", "ImportStopped", "ScriptDatabase", "stores_nested"]
+__all__ = [
+    "Cluster",
+    "Database",
+    "ImportStopped",
+    "ScriptDatabase",
+    "stores_nested",
+    "warnings_of_rows",
+]
 
 # Without an answer for so long, an import stops. It can be started again.
 PATIENCE_SECONDS: Final = 120.0
 PAUSE_SECONDS: Final = 0.5
+_WARNINGS_MAX: Final = 20  # a warning names a length, which may differ in each batch
 
 T = TypeVar("T")
 
@@ -44,6 +54,7 @@ class Cluster:
     def __init__(self, driver: neo4j.Driver, database: str | None = None) -> None:
         self.driver = driver
         self._database = database
+        self.warnings: list[str] = []  # about the rows that were written
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         """Run an autocommit statement, and return all its rows.
@@ -59,7 +70,10 @@ class Cluster:
         query = neo4j.Query(text, metadata=_metadata(name))
 
         def work(session: neo4j.Session) -> list[list[Any]]:
-            return [row.values() for row in session.run(query, parameters)]
+            result = session.run(query, parameters)
+            rows = [row.values() for row in result]
+            self._finish(result)
+            return rows
 
         return self._repeated(work)
 
@@ -76,11 +90,11 @@ class Cluster:
         """
         try:
             with self.driver.session(database=self._database) as session:
-                session.run(text).consume()
+                self._finish(session.run(text))
         except DriverError as error:
             raise ImportStopped(f"the connection was lost ({error})") from None
 
-    def transact(self, name: str, work: Callable[[neo4j.Transaction], None]) -> None:
+    def transact(self, name: str, work: Callable[[Any], None]) -> None:
         """Run ``work`` in a transaction exactly once, retrying if the outcome is unknown.
 
         Raises:
@@ -89,10 +103,16 @@ class Cluster:
 
         def attempt(session: neo4j.Session) -> None:
             with session.begin_transaction(metadata=_metadata(name)) as transaction:
-                work(transaction)
+                work(_ScriptTransaction(transaction, self._finish))
                 transaction.commit()
 
         self._repeated(attempt)
+
+    def _finish(self, result: neo4j.Result) -> None:
+        for note in warnings_of_rows(result.consume().metadata):
+            line = f"warning: {note['description']}"
+            if line not in self.warnings and len(self.warnings) < _WARNINGS_MAX:
+                self.warnings.append(line)
 
     def _repeated(self, work: Callable[[neo4j.Session], T]) -> T:
         deadline = time.monotonic() + PATIENCE_SECONDS
@@ -107,6 +127,25 @@ class Cluster:
                 if time.monotonic() > deadline:
                     raise ImportStopped(f"no answer from the cluster: {error}") from None
             time.sleep(PAUSE_SECONDS)
+
+
+@dataclass(frozen=True, slots=True)
+class _ScriptTransaction:
+    """A transaction that gives each statement's result to ``finish``."""
+
+    transaction: neo4j.Transaction
+    finish: Callable[[neo4j.Result], None]
+
+    def run(self, text: str, parameters: dict[str, Any] | None = None) -> neo4j.Result:
+        result = self.transaction.run(text, parameters)
+        self.finish(result)
+        return result
+
+
+def warnings_of_rows(summary: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """The notifications about a user's rows; the others are about an import's own statements."""
+    notes = summary.get("notifications") or summary.get("statuses") or ()  # by Bolt's version
+    return [n for n in notes if n.get("neo4j_code", n.get("code", "")).endswith(VECTOR_NOT_INDEXED)]
 
 
 def stores_nested(database: Database | None) -> bool:

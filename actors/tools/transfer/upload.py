@@ -88,7 +88,7 @@ def _answer(given: IO[bytes]) -> None:
             return
         with carried_out(cluster, plan, _progress, is_upload=True) as report:
             pass
-        _say(report={"summary": report.summary(), "problems": report.problems()})
+        _say(report={"summary": report.summary(), "problems": report.problems() + cluster.warnings})
 
 
 def _options(text: str) -> tuple[Options, bool]:

@@ -12,6 +12,7 @@ from neo4j.exceptions import Neo4jError
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bulk.progress import notebook_progress
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary, WriteTally
+from rayft.actors.tools.client.display.warned import warn_of
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.client.handle_result import Result
 from rayft.actors.tools.client.interruption import WORK
@@ -19,6 +20,7 @@ from rayft.actors.tools.client.parameters import ParameterError, packed
 from rayft.actors.tools.client.query_runner import Options, QueryRunner, retry_pauses
 from rayft.actors.tools.client.transaction import Transaction
 from rayft.actors.tools.data_frames.frame import Frame
+from rayft.actors.tools.transfer.cluster import warnings_of_rows
 from rayft.bolt.versions import PROTOCOLS
 
 __all__ = ["BatchWriter", "Refusal", "row_batches", "write_frame"]
@@ -66,9 +68,7 @@ class BatchWriter:
         """
         options = Options(transaction_id=name or None)
         self._begin(is_batch=bool(name))
-        return _repeated(
-            lambda: [row.values() for row in self._runner.run(text, parameters, options)]
-        )
+        return _repeated(lambda: _finished(self._runner.run(text, parameters, options)))
 
     def write(self, text: str, parameters: dict[str, Any]) -> dict[str, Any]:
         """Run a write that takes effect once, and return its summary. Raises as ``run`` does."""
@@ -80,7 +80,7 @@ class BatchWriter:
         """Run a statement that commits as it goes, and so is never sent again."""
         self._begin(is_batch=True)
         with _as_refusal():
-            self._runner.run(text, {}, Options()).consume()
+            _warn(self._runner.run(text, {}, Options()).consume())
 
     def transact(self, name: str, work: Callable[[Any], None]) -> None:
         """Run ``work`` in a transaction that takes effect once."""
@@ -110,6 +110,16 @@ class _ScriptTransaction:
             result = self._transaction.query(text, parameters)
             result.consume()
             return result
+
+
+def _finished(result: Result) -> list[list[Any]]:
+    rows = [row.values() for row in result]
+    _warn(result.summary)
+    return rows
+
+
+def _warn(summary: Mapping[str, Any]) -> None:
+    warn_of({"notifications": warnings_of_rows(summary)}, None)
 
 
 @contextmanager

@@ -14,6 +14,7 @@ from both_kinds import KINDS, Servers, new_handle, started
 import rayft
 from rayft.actors.cli.main import main
 from rayft.actors.tools.client.bulk.batch_writer import BatchWriter
+from rayft.actors.tools.client.display import warned
 
 
 @pytest.fixture(scope="module", params=KINDS)
@@ -53,6 +54,23 @@ def test_a_mapping_of_the_command(servers: Servers, db: rayft.Database) -> None:
         main(["import", "club", "--save-mapping", "club.yaml", "-a", servers.address()])
     db.import_files(mapping=Path("club.yaml"))
     assert size(db) == [5, 3]
+
+
+def test_vectors_of_the_wrong_length_are_warned_of(
+    servers: Servers, db: rayft.Database, capsys: Any, caplog: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(warned, "_told", set())
+    db.query("CREATE VECTOR INDEX FOR (n:A) ON n.e OPTIONS {indexConfig: {`vector.dimensions`: 2}}")
+    db.import_nodes([{"id": "x", "e": [1.0] * 3}], "A", key="id")
+    db.refresh_nodes([{"id": "x", "e": [1.0] * 4}], "A", key="id")
+    db.write([{"e": [1.0] * 5}], "MATCH (n:A) SET n.e = row.e")
+    assert re.findall(r"has length (\d)", caplog.text) == ["3", "4", "5"]
+    Path("a.cypher").write_text("CREATE (:A {e: [1]});")
+    for number, arguments in enumerate(("a.csv", "a.csv --refresh", "a.cypher"), 1):
+        Path("a.csv").write_text(f"id:ID,e:float[],:LABEL\nx,{number},A\n")
+        with pytest.raises(SystemExit, match="0"):
+            main(["import", *arguments.split(), "-a", servers.address()])
+        assert capsys.readouterr().err.count("warning: The vector index") == 1
 
 
 def test_the_command_refreshes(
