@@ -29,6 +29,7 @@ __all__ = [
     "NODES",
     "WRITES",
     "Marks",
+    "asserts",
     "changed_by",
     "done_by",
     "has_state",
@@ -113,6 +114,7 @@ NODES = {node: effects for effects, nodes in _NODES for node in nodes}
 # The nodes whose expressions only accept or refuse rows.
 _CONDITIONS = (p.Filter, p.Repeat, p.SemiApply, p.VariableExpand)
 # The functions whose result depends on how often they were called before.
+_ASSERTIONS = frozenset(("apoc.util.validatepredicate", "assert"))
 _WITH_STATE = frozenset(("counter",))
 _CALLS = frozenset((s.FunctionCall, s.CallProcedure, p.ProcedureCall, p.WritingCall))
 _READS_NOTHING = (
@@ -187,6 +189,11 @@ def _without_input(node: p.Plan) -> tuple[Any, ...]:
 def has_state(tree: Any) -> bool:
     """Whether the number and the order of a tree's evaluations show in their results."""
     return any(call.name in _WITH_STATE for call in _calls(tree))
+
+
+def asserts(tree: Any) -> bool:
+    """Whether a tree calls a function whose purpose is to fail for some rows."""
+    return any(call.name in _ASSERTIONS for call in _calls(tree))
 
 
 def is_row_wise(node: p.Plan) -> bool:

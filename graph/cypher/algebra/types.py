@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.effects import is_random, reads_structure
+from rayft.graph.cypher.algebra.effects import asserts, is_random, reads_structure
 from rayft.graph.cypher.syntax.trees import PATTERNS, is_aggregate
 from rayft.graph.cypher.syntax.variables import descendants, free_variables
 
@@ -58,7 +58,7 @@ def is_constant(value: s.Expression) -> bool:
     """Whether an expression has one value, or one error, in the whole statement."""
     if isinstance(value, (s.Literal, s.Parameter)):
         return True
-    if free_variables(value) or is_random(value) or reads_structure(value):
+    if free_variables(value) or is_random(value) or reads_structure(value) or asserts(value):
         return False
     return not any(
         isinstance(n, (*PATTERNS, s.CaseSubject)) or is_aggregate(n) for n in descendants(value)

@@ -47,7 +47,9 @@ def _roll_up(compiler: Compiler, plan: p.RollUp, outer: Columns) -> tuple[Operat
 
 def _memoize(compiler: Compiler, plan: p.Memoize, outer: Columns) -> tuple[Operator, Columns]:
     source, columns = compiler.compile(plan.input, outer)
-    inner, found = compiler.inner(plan.inner, {key: columns[key] for key in plan.keys}, plan.row)
+    # The inner plan reports a key that is not defined.
+    keys = {key: columns[key] for key in plan.keys if key in columns}
+    inner, found = compiler.inner(plan.inner, keys, plan.row)
     added = {name: found[name] for name in plan.names}
     equal = None if plan.equal is None else compiler.equated(*plan.equal, columns, added)
     shape = MemoShape(

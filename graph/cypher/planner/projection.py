@@ -8,7 +8,9 @@ one. An expression in ORDER BY that equals a projected expression means its colu
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from dataclasses import dataclass, fields, replace
+from typing import Any
 
 from rayft.graph.cypher.plan import (
     AggregateItem,
@@ -155,7 +157,28 @@ def _with_columns(expression: Expression, items: Items, scope: Scope) -> Express
             return None if name is None else Variable(name)
         return None
 
-    replaced: Expression = rewrite(expression, visit)
+    return _rewritten_in_scope(expression, visit)
+
+
+def _rewritten_in_scope(
+    expression: Expression, visit: Callable[[Any], Any], local: frozenset[str] = frozenset()
+) -> Expression:
+    """Like ``rewrite``, but no column is confused with a ``local`` variable of a comprehension."""
+
+    def scoped(node: Any) -> Any:
+        found = visit(node)
+        if local and isinstance(found, Variable) and local & free_variables((node, found)):
+            found = None
+        if found is not None or not (own := trees.bound_variables(node)):
+            return found
+        parts: dict[str, Any] = {}
+        for name in (each.name for each in fields(node)):
+            if isinstance(part := getattr(node, name), Expression):
+                seen = local if name in ("initial", "source") else local.union(own)
+                parts[name] = _rewritten_in_scope(part, visit, seen)
+        return replace(node, **parts)
+
+    replaced: Expression = rewrite(expression, scoped)
     return replaced
 
 
@@ -211,8 +234,8 @@ def _aggregate(clause: _Clause, imported: Scope) -> set[str]:
 
     for name, expression in clause.items:
         if has_aggregate(expression):
-            outputs.append((name, rewrite(expression, visit)))
-    clause.order = [(rewrite(e, visit), descending) for e, descending in clause.order]
+            outputs.append((name, _rewritten_in_scope(expression, visit)))
+    clause.order = [(_rewritten_in_scope(e, visit), descending) for e, descending in clause.order]
     # What a subquery imports and uses beside an aggregate is a key, too: no rows, no result.
     constants = free_variables(tuple(e for _, e in outputs)) & (imported.keys() - dict(keys).keys())
     keys += [(name, Variable(name)) for name in sorted(constants)]

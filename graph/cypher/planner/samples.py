@@ -30,6 +30,8 @@ _ENDS_MAX = 2_048  # about so many are kept
 _ARRIVALS_MAX = 256
 # The values of a property that are read, and of one that may have large ones.
 _VALUES_MAX, _LARGE_MAX = 255, 16
+# The same for a restricted user, whose estimates must not show whether a hidden value is large.
+_RESTRICTED_MAX = 64
 # A property that a sample lacks is taken to have so many values.
 _UNSEEN_VALUES = 10.0
 _SHUFFLED = np.argsort(np.arange(_NODES_MAX) ** 5 % 1_000_003)
@@ -212,6 +214,8 @@ class Sample:
             else:
                 ids, total = self._relationships((label,)), counts.type_count(label)
             size = _LARGE_MAX if self._root.may_be_large(key, of_nodes=is_node) else _VALUES_MAX
+            if self._root.restrictions is not None:
+                size = _RESTRICTED_MAX
             if len(ids) > size:  # not at even steps, since values often repeat with a period
                 ids = ids[_SHUFFLED[len(ids) > _SHUFFLED][:size]]
             found = self._value_counts(ids, key, is_node)

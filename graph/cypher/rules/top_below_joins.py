@@ -23,7 +23,7 @@ from typing import Any
 
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
-from rayft.graph.cypher.algebra.effects import has_state, writes
+from rayft.graph.cypher.algebra.effects import asserts, has_state, writes
 from rayft.graph.cypher.algebra.properties import drops_no_rows, key_of
 from rayft.graph.cypher.plan.walk import chain_of, stacked
 from rayft.graph.cypher.rules.top import subject_of, value_below
@@ -56,7 +56,9 @@ def top_below_joins(plan: p.Plan) -> p.Plan:
             key = key_of(step.input)
             is_apart = all(key and {*map(Variable, key)} <= {*each} for each in groupings)
             found = (at, values) if is_apart and (items or groupings) else found
-    if found is None or getattr(plan, "presorted", False) or writes(plan) or has_state(plan):
+    if found is None or getattr(plan, "presorted", False):
+        return plan
+    if writes(plan) or asserts(plan) or has_state(plan):
         return plan
     at, values = found
     source = chain[at].input

@@ -98,6 +98,8 @@ def _without_idle_parts(clause: s.With, following: Any, live: Names, before: Rel
     idle = [i for i in idle if i.name not in read and i.expression not in parts]
     idle = [i for i in idle if aggregates(i.expression) == is_grouped]
     idle = [i for i in idle if not (shape.star and i.name in types)]
+    if is_grouped and before.imported:  # an imported variable beside an aggregate is a key
+        idle = [i for i in idle if is_aggregate(i.expression)]
     kept = tuple(item for item in shape.items if item not in idle)
     if is_grouped and not groups(replace(shape, items=kept)):
         kept += (replace(idle[0], expression=s.CountStar()),)

@@ -108,7 +108,10 @@ def _plain_items(operation: Operation) -> Items | None:
     items = items_of(clause.projection, before)
     plain = s.Literal, s.Parameter, s.Property, s.Variable
     is_plain = all(isinstance(v, plain) and type_of(v, before.columns) for v in items.values())
-    return items if is_plain and not clause.where and is_map(clause.projection) else None
+    if not is_plain or clause.where or not is_map(clause.projection):
+        return None
+    # In another scope, the variables of a pattern might be bound.
+    return None if has_pattern(clause) else items
 
 
 def across_projection(
@@ -152,6 +155,8 @@ def unnested(fresh: Fresh, first: Operation, last: Operation) -> list[Any] | Non
     body: list[Any]
     match clause:
         case s.Unwind(s.PatternComprehension(pattern, where, value), name):
+            if any(step.hops for step in pattern.relationships):  # a search would mix the lists
+                return None
             seen, body, items = (
                 tuple(before.columns),
                 [s.Match((pattern,), where, False)],

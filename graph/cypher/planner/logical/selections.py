@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import syntax as s
-from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.effects import asserts, is_random
 from rayft.graph.cypher.algebra.relations import (
     Operation,
     groups,
@@ -41,7 +41,7 @@ def selected_sooner(fresh: Fresh, first: Operation, last: Operation) -> list[Any
     if not clause.where or shape.skip or shape.limit or shape.distinct or groups(shape):
         return None
     tests, items = conjuncts(clause.where), items_of(shape, last.before)
-    if is_random((first.clause, clause)):
+    if is_random(both := (first.clause, clause)) or asserts(both):
         return None
     for test in tests:
         if has_pattern(tuple(items[name] for name in mentioned(test) if name in items)):

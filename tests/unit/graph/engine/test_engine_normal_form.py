@@ -7,8 +7,12 @@ from engine_support import Graph
 
 from rayft.graph.cypher.codegen import NEVER
 from rayft.graph.cypher.operators import memoize
+from rayft.graph.cypher.planner.samples import Sample
 from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
+from rayft.graph.privileges import Restrictions, privileges
+from rayft.graph.restricted.view import RestrictedRoot
+from tests.block_store import BlockStore
 from tests.differential.compare import always_memoizing
 
 
@@ -68,3 +72,75 @@ def test_a_memo_of_any_size_gives_the_same_rows(monkeypatch, room_bytes):
     with always_memoizing():
         assert "Memoize" in str(graph.result(f"EXPLAIN {text}", {"keys": keys}).plan)
         assert graph.column(text, keys=keys) == [k * j for k in keys for j in range(1, k % 9 + 1)]
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "MATCH (a:A {k: 1}), (b:B {k: 2}) WITH a WITH head([(a)-->(b) | b]).k AS k RETURN k",
+        "MATCH (a:A {k: 1}) WITH a, head([(a)-->(b) | b]).k AS k MATCH (a), (b:B {k: 2}) RETURN k",
+        "MATCH (a:A) WITH a AS x WITH x WHERE any(a IN [1] WHERE a = x.k) RETURN x.k",
+        "MATCH (a:A) WITH a AS x WHERE any(a IN [1] WHERE a = x.k) RETURN x.k",
+        "MATCH (a:A) WITH a.k AS k WHERE any(k IN [1] WHERE k = a.k) RETURN k",
+        "MATCH (a:A) WITH DISTINCT a.k AS k WHERE any(a IN [a.k] WHERE a = 1) RETURN k",
+        "MATCH (a:A {k: 2}), (b:B {k: 1}) WITH a.k AS k, [a IN collect(b) | a.k] AS l RETURN l[0]",
+        "MATCH (a:A {k: 1}) WITH a.k AS k, [x IN collect(a) | a.k] AS l RETURN l[0]",
+    ],
+)
+def test_a_name_keeps_its_meaning_beside_an_equal_one(graph, text):
+    assert graph.column(text) == [1]
+
+
+def test_an_unread_item_still_groups_by_what_a_subquery_imports(graph):
+    inner = "MATCH (a)-->({k: 1}) WITH count(*) AS n, [a, count(*)] AS unread RETURN n"
+    assert graph.column(f"MATCH (a:A) CALL (a) {{ {inner} }} RETURN n") == [1]
+
+
+@pytest.mark.parametrize(
+    "check", ["apoc.util.validatePredicate(#, 'No', [])", "assert(NOT #, 'No')"]
+)
+@pytest.mark.parametrize(
+    ("rest", "refused"),
+    [
+        ("WHERE @ WITH a WHERE id(a) = -1", "a.k = 3"),
+        ("WITH a WHERE @ WITH a WHERE id(a) = -1", "a.k = 3"),
+        ("WITH a, @ AS ok WHERE id(a) = -1", "a.k = 3"),
+        ("WITH a, @ = true AS unread", "true"),
+    ],
+)
+def test_no_rewrite_takes_rows_from_an_assertion(graph, check, rest, refused):
+    with pytest.raises(GraphError, match=": No"):
+        graph.run(f"MATCH (a:A) {rest} RETURN a".replace("@", check.replace("#", refused)))
+
+
+@pytest.mark.parametrize(
+    "rest", ["*]->(:End) WHERE", "*2..]->() WHERE NOT 0 IN [r IN s | r.x] AND"]
+)
+@pytest.mark.parametrize("value", ["s[i].x / s[i + 1].x", "size(range(1, 3, s[i + 1].x))"])
+def test_steps_that_belong_to_no_match_raise_no_error(rest, value):
+    graph = Graph("CREATE (:A)-[:R {x: 4}]->(b)-[:R {x: 2}]->(:End), (b)-[:R {x: 0}]->()")
+    test = f"all(i IN range(0, size(s) - 2) WHERE s[i].x > s[i + 1].x AND {value} = 2)"
+    assert graph.column(f"MATCH (a:A) WITH a SKIP 0 MATCH (a)-[s{rest} {test} RETURN 1") == [1]
+
+
+def test_unwind_keeps_the_elements_of_a_list_together(graph):
+    graph.engine = Engine()
+    graph.engine.code_generation = NEVER
+    text = "UNWIND [5, 3] AS i MATCH (b:B {id: i}) UNWIND [(b)-[*0..1]-(n) | n] AS n RETURN i"
+    assert graph.column(text) == [5, 5, 3, 3]
+
+
+def test_a_memo_reports_an_undefined_variable(graph):
+    with always_memoizing(), pytest.raises(GraphError, match="`a` not defined"):
+        graph.run("MATCH (a:A) RETURN a.k, count(*) + COUNT { (b:B) WHERE b.k = a.k }")
+
+
+def test_an_estimate_does_not_depend_on_hidden_values():
+    rights = Restrictions(privileges("ALL") | privileges("MATCH", labels=("Secret",), denied=True))
+    found = set()
+    for hidden in ("1", "x" * 2_000_000):
+        graph = Graph("UNWIND range(1, 200) AS i CREATE (:A {k: toString(i % 70)})")
+        graph.run("CREATE (:Secret {k: $k})", k=hidden)
+        view = RestrictedRoot(BlockStore().reopened(graph.root), rights)
+        found.add(Sample(view).values("node", "A", "k"))
+    assert len(found) == 1
