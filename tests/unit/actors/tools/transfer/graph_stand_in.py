@@ -49,6 +49,7 @@ class Graph:
         self.done: set[str] = set()
         self.crash = 0
         self.limits = QueryLimits()
+        self.warnings: list[str] = []
 
     def run(self, text: str, parameters: dict[str, Any], name: str = "") -> list[list[Any]]:
         if name in self.done:
