@@ -18,7 +18,7 @@ from rayft.graph.values.references import ELEMENTS_MAX, NESTING_LEVELS_MAX
 
 __all__ = ["check_size", "own_bytes"]
 
-_CONTAINERS = frozenset((list, tuple, dict))
+_CONTAINERS, _LISTS = frozenset((list, tuple, dict)), frozenset((list, tuple))
 # Of each list or map, about so many members are looked at, so many levels deep.
 _SAMPLED_MEMBERS, _SAMPLED_LEVELS = 3, 4
 
@@ -50,34 +50,39 @@ def own_bytes(value: Any, levels: int = _SAMPLED_LEVELS) -> int:
     if not sample or not levels:
         return size
     members = zip(sample, _references(sample), strict=True)
-    owned = sum([own_bytes(member, levels - 1) for member, count in members if count <= _UNSHARED])
-    return size + owned * len(value) // len(sample)
+    owned = [own_bytes(member, levels - 1) for member, count in members if count <= _UNSHARED]
+    # The largest one stands only for itself: it may be the one long text among short ones.
+    largest = max(owned, default=0)
+    return size + largest + (sum(owned) - largest) * (len(value) - 1) // (len(sample) - 1 or 1)
 
 
-def check_size(value: Any, *, texts: bool = False) -> int:
+def check_size(value: Any, *, texts: bool = False, flattened: int | None = None) -> int:
     """Count the elements of a value at all levels. A shared part is walked only once.
 
     With ``texts``, eight characters of a string in a list or map count as one element more.
+    With ``flattened``, only lists are entered, and only so many levels below the value.
 
     Raises:
         LimitError: the value nests deeper or holds more elements than a value may.
     """
-    return _elements(value, {}, 1, texts) if type(value) in _CONTAINERS else 0
+    return _elements(value, {}, 1, texts, flattened) if type(value) in _CONTAINERS else 0
 
 
-def _elements(value: Any, known: dict[int, int], level: int, texts: bool) -> int:
+def _elements(value: Any, known: dict[Any, int], level: int, texts: bool, left: int | None) -> int:
     if level > NESTING_LEVELS_MAX:
         raise too_large(f"A value nests more than {NESTING_LEVELS_MAX} levels deep.")
     members = value.values() if type(value) is dict else value
     count = len(members)
     if texts:
         count += sum([len(member) for member in members if type(member) is str]) // 8
-    if not _CONTAINERS.isdisjoint(map(type, members)):
+    entered, below = (_CONTAINERS, None) if left is None else (_LISTS, left - 1)
+    if left != 0 and not entered.isdisjoint(map(type, members)):
         for member in members:
-            if type(member) in _CONTAINERS:
-                count += known.get(id(member)) or _elements(member, known, level + 1, texts)
+            if type(member) in entered:
+                size = known.get((id(member), below))
+                count += size or _elements(member, known, level + 1, texts, below)
     if count > ELEMENTS_MAX:
         raise too_large(f"A value holds more than {ELEMENTS_MAX} elements.")
     if count > 64:  # a smaller part is sooner walked again
-        known[id(value)] = count
+        known[id(value), left] = count
     return count

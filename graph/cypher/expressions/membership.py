@@ -16,7 +16,7 @@ from rayft.graph.cypher.runtime.evaluation import (
     counted,
     in_pieces,
 )
-from rayft.graph.errors import CypherArgumentError, CypherTypeError
+from rayft.graph.errors import CypherArgumentError, CypherTypeError, LimitError
 from rayft.graph.storage.base.distinct import among
 from rayft.graph.values import semantics
 from rayft.graph.values.references import NodeRef, RelationshipRef, Work, boxed
@@ -39,9 +39,10 @@ class Members:
     these go through ``equals``.
     """
 
-    __slots__ = ("_integers", "_unhashed", "keys", "null", "others", "size")
+    __slots__ = ("_check", "_integers", "_unhashed", "keys", "null", "others", "size")
 
-    def __init__(self, items: Sequence[Any]) -> None:
+    def __init__(self, items: Sequence[Any], check: Callable[[], None] | None = None) -> None:
+        self._check = check
         self.size = len(items)
         self.keys: set[Any] = set()
         self.others: list[Any] = []
@@ -84,16 +85,25 @@ class Members:
     def _contains_nested(self, value: Any) -> bool | None:
         check_size(value)
         if not self.others or not semantics.equals(value, value):
-            return is_member(value, self.others)
+            return is_member(value, self.others, self._check)
         if self._unhashed is None:
+            self._unhashed = self._hash_others()
+        is_hashed = semantics.group_key(value) in self.keys
+        return is_hashed or is_member(value, self._unhashed, self._check)
+
+    def _hash_others(self) -> list[Any]:
+        """Enter the lists and maps in ``keys``, and return those that have to be compared."""
+        try:
             check_size(self.others)
-            self._unhashed = []
-            for item in self.others:
-                if semantics.equals(item, item):
-                    self.keys.add(semantics.group_key(item))
-                else:
-                    self._unhashed.append(item)
-        return semantics.group_key(value) in self.keys or is_member(value, self._unhashed)
+        except LimitError:  # a comparison mostly reads far less of them
+            return self.others
+        unhashed = []
+        for item in self.others:
+            if semantics.equals(item, item):
+                self.keys.add(semantics.group_key(item))
+            else:
+                unhashed.append(item)
+        return unhashed
 
 
 class MembershipNode(BinaryNode):
@@ -120,7 +130,7 @@ class MembershipNode(BinaryNode):
         if length and is_fixed:
             members = context.cache.get((self, "members"))
             if members is None:
-                members = _members(self.right.value(context))
+                members = _members(self.right.value(context), context)
                 context.cache[(self, "members")] = members
             found = None if members[0] is None else self._by_codes(left, members[0], context)
             return self._constant(left, members[0], length, context) if found is None else found
@@ -153,7 +163,7 @@ class MembershipNode(BinaryNode):
                     found.append(is_member(value, items, context.deadline_check))
                     continue
                 if members is None:
-                    members = Members(semantics.as_list(items))
+                    members = Members(semantics.as_list(items), context.deadline_check)
                 found.append(members.contains(value))
         context.cache[(self, "latest")] = before, members
         return found
@@ -206,11 +216,11 @@ def _among(values: IntArray, members: IntArray) -> BoolArray:
     return found
 
 
-def _members(items: Any) -> tuple[Members | None]:
+def _members(items: Any, context: Context) -> tuple[Members | None]:
     """The prepared list, boxed so that a null list can be cached as well."""
     if items is None:
         return (None,)
-    return (Members(semantics.as_list(items)),)
+    return (Members(semantics.as_list(items), context.deadline_check),)
 
 
 def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -> bool | None:
@@ -225,4 +235,6 @@ def is_member(value: Any, items: Any, check: Callable[[], None] | None = None) -
         if equal:
             return True
         unknown = unknown or equal is None
+        if work.elements and check is not None:  # else only the count of elements ends the work
+            work.next_value()
     return None if unknown else False

@@ -3,6 +3,7 @@ stand beside the conversions.)"""
 
 from __future__ import annotations
 
+from itertools import chain
 from typing import Any
 
 from rayft.graph.cypher.functions.definition import (
@@ -12,15 +13,15 @@ from rayft.graph.cypher.functions.definition import (
     expect_list,
     expect_whole,
 )
-from rayft.graph.cypher.functions.demands import (
-    walks,
-)
+from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, walks
 from rayft.graph.cypher.functions.list_columns import element_at, ranges, tails
 from rayft.graph.cypher.runtime.evaluation import LARGE_VALUE, Context, paced
 from rayft.graph.cypher.runtime.value_arithmetic import LIST_ELEMENTS_MAX
 from rayft.graph.errors import too_large
 from rayft.graph.storage.base.sorting import sorted_in_pieces
+from rayft.graph.values.references import Work
 from rayft.graph.values.semantics import equals, group_key, order_key, type_name
+from rayft.graph.values.sizes import check_size
 
 __all__ = ["FAMILY"]
 
@@ -118,25 +119,28 @@ def _place(name: str, index: Any, most: int) -> int:
 
 
 @FAMILY.add("coll.flatten", 1, 2)
-@walks
+@demands(lambda value, depth=1: ELEMENT_BYTES * check_size(value, flattened=depth))
 def flatten(value: Any, depth: Any = 1) -> list[Any]:
     levels = expect_int("coll.flatten", depth)
     if levels < 0:
         raise argument_error("coll.flatten", f"the depth must not be negative but was {levels}.")
     items = list(expect_list("coll.flatten", value))
     while levels and any(type(item) in (list, tuple) for item in items):
-        items = [
-            inner for item in items for inner in (item if type(item) in (list, tuple) else (item,))
-        ]
+        parts = (item if type(item) in (list, tuple) else (item,) for item in items)
+        items = list(chain.from_iterable(parts))
         levels -= 1
     return items
 
 
-@FAMILY.add("coll.indexOf", 2)
-@walks
-def index_of(value: Any, wanted: Any) -> int:
-    items = expect_list("coll.indexOf", value)
-    return next((place for place, item in enumerate(items) if equals(item, wanted)), -1)
+@FAMILY.add("coll.indexOf", 2, needs_context=True)
+def index_of(context: Context, value: Any, wanted: Any) -> int:
+    work = Work(context.deadline_check)
+    for place, item in enumerate(expect_list("coll.indexOf", value)):
+        if equals(item, wanted, work):
+            return place
+        if work.elements:
+            work.next_value()
+    return -1
 
 
 @FAMILY.add("coll.insert", 3, nulls=True)

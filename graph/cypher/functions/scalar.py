@@ -23,10 +23,7 @@ from rayft.graph.cypher.functions.definition import (
     expect_string,
     wrong_type,
 )
-from rayft.graph.cypher.functions.demands import (
-    prints,
-    walks,
-)
+from rayft.graph.cypher.functions.demands import ELEMENT_BYTES, demands, prints
 from rayft.graph.cypher.functions.uuids import random_bits
 from rayft.graph.cypher.runtime.evaluation import Context, with_nulls
 from rayft.graph.cypher.runtime.value_arithmetic import (
@@ -40,7 +37,8 @@ from rayft.graph.errors import CypherArgumentError, CypherTypeError
 from rayft.graph.values import UUID, NumberVector, semantics
 from rayft.graph.values.nested.lists import ListVector
 from rayft.graph.values.nested.structs import PathVector, StructVector
-from rayft.graph.values.references import PathRef, objects, plain_texts
+from rayft.graph.values.references import NESTING_LEVELS_MAX, PathRef, Work, objects, plain_texts
+from rayft.graph.values.sizes import check_size
 from rayft.graph.values.temporal.values import NANOS_PER_DAY, NANOS_PER_SECOND, epoch_nanos
 from rayft.graph.values.vector import Kind, Vector
 
@@ -343,14 +341,14 @@ def is_empty(value: Any) -> bool:
     raise wrong_type("isEmpty", "a List, Map or String", value)
 
 
-@FAMILY.add("nullIf", 2, nulls=True)
-@walks
-def null_if(value: Any, other: Any) -> Any:
-    return None if semantics.equals(value, other) else value
+@FAMILY.add("nullIf", 2, nulls=True, needs_context=True)
+def null_if(context: Context, value: Any, other: Any) -> Any:
+    work = Work(context.deadline_check) if type(value) in (list, tuple, dict) else None
+    return None if semantics.equals(value, other, work) else value
 
 
 @FAMILY.add("valueType", 1, nulls=True)
-@walks
+@demands(lambda value: ELEMENT_BYTES * check_size(value, flattened=NESTING_LEVELS_MAX))
 def value_type(value: Any) -> str:
     """The Cypher type of a value, as ``INTEGER NOT NULL`` or ``LIST<STRING> NOT NULL``."""
     return str(type_of(value))

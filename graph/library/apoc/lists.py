@@ -30,7 +30,8 @@ from rayft.graph.library.apoc.support.values import (
 )
 from rayft.graph.storage.base.sorting import sorted_in_pieces
 from rayft.graph.values.references import NodeRef, PathRef, RelationshipRef
-from rayft.graph.values.semantics import compare, order_key
+from rayft.graph.values.semantics import LIST, MAP, compare, order_key, rank_of
+from rayft.graph.values.sizes import check_size
 
 __all__ = ["LISTS"]
 
@@ -332,17 +333,24 @@ def contains_duplicates(coll: List | None) -> bool:
     return len(_keys(coll or ())) < len(coll or ())
 
 
+def _is_nested(value: Any) -> bool:
+    return rank_of(value) in (LIST, MAP)
+
+
 @LISTS.function(
     "apoc.coll.indexOf(coll :: LIST<ANY>, value :: ANY) :: INTEGER",
     "The place of the first element with a value; -1 if there is none.",
     nulls=True,
 )
-@walks
+@demands(lambda coll, value: ELEMENT_BYTES * check_size([coll, value]) if _is_nested(value) else 0)
 def index_of(coll: List | None, value: Any) -> int:
     if value is None:
         return -1
-    wanted = identity(value)
-    return next((i for i, item in enumerate(coll or ()) if identity(item) == wanted), -1)
+    wanted, skipped = identity(value), () if _is_nested(value) else (list, tuple, dict)
+    for place, item in enumerate(coll or ()):
+        if type(item) not in skipped and identity(item) == wanted:
+            return place
+    return -1
 
 
 @LISTS.function(
@@ -502,7 +510,11 @@ def drop_duplicate_neighbors(items: List) -> list[Any]:
     "The list with the lists in it unpacked; all levels of them if recursive.",
     nulls=True,
 )
-@walks
+@demands(
+    lambda coll, recursive: (
+        ELEMENT_BYTES * check_size(coll, flattened=_ALL_LEVELS if recursive else _ONE_LEVEL)
+    )
+)
 def flatten(coll: List | None, recursive: bool) -> list[Any]:
     found: list[Any] = []
     _unpack(coll or (), _ALL_LEVELS if recursive else _ONE_LEVEL, found)
@@ -654,7 +666,11 @@ def ordered_nodes(context: Context, coll: List | None, name: str) -> list[Any]:
     "Maps by a key, the greatest first, or the least if its name begins with ^.",
     nulls=True,
 )
-@walks
+@demands(
+    lambda coll, name: (
+        ELEMENT_BYTES * check_size([item.get(name.removeprefix("^")) for item in coll])
+    )
+)
 def ordered_maps(coll: List | None, name: str) -> list[Any]:
     return _sorted_by(coll or (), [name], lambda item: item)
 

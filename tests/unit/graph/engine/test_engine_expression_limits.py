@@ -306,3 +306,40 @@ def test_short_lists_count_only_while_their_chunk_is_made():
     assert len(run(text, {"text": "x" * 300}, chunk_rows=100, **limits)) == 3_000
     with pytest.raises(LimitError, match="memory budget"):
         run(text, {"text": "x" * 300}, **limits)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "UNWIND $texts AS text RETURN count(reduce(s = '', x IN [1, 2] | s + text))",
+        "RETURN size(split(string.join($texts, '|'), '|'))",
+        "RETURN size([text IN $texts | text + '.'])",
+    ],
+)
+def test_one_long_string_does_not_stand_for_the_short_ones(text, operators_only):
+    texts = ["Word " * 100_000, *WORDS, *WORDS]
+    assert run(text, {"texts": texts}, memory_bytes_max=16 << 20) == [(len(texts),)]
+
+
+@pytest.mark.parametrize("code_generation", [NEVER, ALWAYS])
+@pytest.mark.parametrize(
+    ("expression", "expected"),
+    [
+        ("apoc.coll.sortMaps(maps, 'i')[0].i", 600),
+        ("size(apoc.coll.flatten([maps, maps], true))", 1_200),
+        ("size(coll.flatten([lists, lists]))", 1_200),
+        ("size(nullIf(maps, []))", 600),
+        ("valueType(maps)", "LIST<MAP NOT NULL> NOT NULL"),
+        ("coll.indexOf(maps, maps[3])", 3),
+        ("coll.indexOf(lists, other)", -1),
+        ("apoc.coll.indexOf([0, 7] + maps, 7)", 1),
+        ("[i IN [1, 2, 3] | {i: i} IN maps]", [False] * 3),
+        ("other IN lists", False),
+    ],
+)
+def test_parts_that_are_not_read_do_not_count(expression, expected, code_generation, monkeypatch):
+    monkeypatch.setattr(Engine, "code_generation", code_generation)
+    ids = list(range(20_000))
+    maps = [{"i": i, "ids": ids} for i in range(1, 601)]
+    text = f"WITH $maps AS maps, $lists AS lists, $other AS other RETURN {expression}"
+    assert run(text, {"maps": maps, "lists": [ids] * 600, "other": ids[::-1]}) == [(expected,)]
