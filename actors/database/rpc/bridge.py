@@ -53,6 +53,7 @@ METHODS = frozenset(
         "announce_readers",
         "announce_unheard",  # of a gateway
         "clients",
+        "recent_events",
         "close_connections",
         "connections",
         "metadata",
