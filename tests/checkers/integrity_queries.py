@@ -27,9 +27,10 @@ __all__ = ["Run", "check_integrity_by_queries"]
 Run = Callable[[str, Mapping[str, Any]], Sequence[Sequence[Any]]]
 
 _SHOWN = 8
-_OUT = "MATCH (a) WITH a MATCH (a)-[r]->(b) RETURN id(r), type(r), id(a), id(b)"
-_IN = "MATCH (b) WITH b MATCH (b)<-[r]-(a) RETURN id(r), type(r), id(a), id(b)"
-_BOTH = "MATCH (a) WITH a MATCH (a)-[r]-(b) RETURN id(r)"
+# SKIP keeps the planner from joining the clauses, and from choosing another way to the data.
+_OUT = "MATCH (a) WITH a SKIP 0 MATCH (a)-[r]->(b) RETURN id(r), type(r), id(a), id(b)"
+_IN = "MATCH (b) WITH b SKIP 0 MATCH (b)<-[r]-(a) RETURN id(r), type(r), id(a), id(b)"
+_BOTH = "MATCH (a) WITH a SKIP 0 MATCH (a)-[r]-(b) RETURN id(r)"
 
 
 def check_integrity_by_queries(run: Run) -> Verdict:
@@ -107,7 +108,8 @@ class _Audit:
         """Nodes of a label that have all properties: id, values, key; by a look at every node."""
         values = ", ".join(f"n.{_quoted(name)}" for name in properties)
         rows = self.run(
-            f"MATCH (n) WITH n WHERE $label IN labels(n) RETURN id(n), [{values}]", {"label": label}
+            f"MATCH (n) WITH n SKIP 0 WHERE $label IN labels(n) RETURN id(n), [{values}]",
+            {"label": label},
         )
         keyed = [(node, list(found), tuple_key(tuple(found))) for node, found in rows]
         return [(node, found, key) for node, found, key in keyed if key is not None]
