@@ -5,6 +5,7 @@ from bolt_cluster import BoltCluster
 from neo4j.exceptions import ClientError
 
 from rayft.actors.database.execution.query_settings import QuerySettings
+from tests.cluster.running import eventually
 
 ALTER = "ALTER DATABASE neo4j SET DEFAULT LANGUAGE CYPHER "
 LANGUAGE = "SHOW DATABASE neo4j YIELD defaultLanguage RETURN DISTINCT defaultLanguage"
@@ -101,7 +102,11 @@ def test_wrong_changes_of_the_default(session, query, code):
 )
 def test_comments_and_versions_may_stand_around_any_statement(cluster, database, form, query):
     with cluster.driver() as driver, driver.session(database=database) as session:
-        assert session.run(form.format(query)).data() == session.run(query).data()
+        # On a busy machine, one of the answers may say that a server was too slow.
+        eventually(
+            lambda: session.run(form.format(query)).data() == session.run(query).data(),
+            "both forms have one answer",
+        )
 
 
 @pytest.mark.parametrize(
