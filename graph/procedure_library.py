@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
+from rayft.graph.algorithms.array_procedures import ARRAY_PROCEDURES
 from rayft.graph.algorithms.procedures import algorithm_procedures
 from rayft.graph.cypher.analysis.base import ProcedureSignature
 from rayft.graph.cypher.functions.definition import Functions
@@ -58,6 +59,7 @@ def procedure_library(
         **BRANCH_PROCEDURES,
         **BULK_PROCEDURES,
         **BULK_READS,
+        **ARRAY_PROCEDURES,
         **MEMGRAPH_PROCEDURES,
         **algorithms,
         **gds_procedures(),

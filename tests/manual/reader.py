@@ -184,6 +184,7 @@ ELSEWHERE = {
     ("containers.md", "variables"): (1, "tests/manual/test_integrations.py"),
     ("graph-data-science.md", "library"): (1, "tests/manual/test_integrations.py"),
     ("installation.md", "install"): (1, "tests/hosts/test_guides_on_hosts.py"),
+    ("learning.md", "library"): (1, "tests/cluster/test_learning.py"),
     ("many-hosts.md", "hosts"): (1, "tests/hosts/test_guides_on_hosts.py"),
     ("membership.md", "join"): (1, "tests/hosts/test_guides_on_hosts.py"),
     ("ray.md", "ray"): (3, "tests/cluster/test_python_programs.py"),

@@ -39,6 +39,7 @@ from rayft.actors.database.storage.backup_manifest import Wanted
 from rayft.actors.tools.backup.files import checked_rows, receive_backup
 from rayft.actors.tools.backup.restoring import Choice, restore_backup
 from rayft.actors.tools.backup.saved import SavedBackup
+from rayft.actors.tools.client.arrays.array_methods import ArrayMethods
 from rayft.actors.tools.client.asynchronous import Aside
 from rayft.actors.tools.client.bolt_connection import Endpoint
 from rayft.actors.tools.client.bulk.batch_writer import write_frame
@@ -81,7 +82,7 @@ P = ParamSpec("P")
 D = TypeVar("D", bound="Database")
 
 
-class Database(GraphMethods, RefreshMethods, ServerMethods):
+class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
     """A handle to a running database, as ``connect`` and ``open`` return it.
 
     Threads may share a handle. It can be passed to Ray's tasks and actors, which then open

@@ -32,11 +32,13 @@ from rayft.actors.tools.client.display.warned import warn_of
 from rayft.actors.tools.client.errors import ResultError
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.networkx_graphs import entities_in, networkx_graph
+from rayft.actors.tools.data_frames.subgraphs import Features, Subgraph, subgraph_of
 from rayft.bolt.columns import decode_columns, row_count
 from rayft.bolt.hydration import graph_hook
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import StructureHook, unpack
 from rayft.graph.values import Node, Relationship
+from rayft.graph.values.feature_arrays import Array
 
 if TYPE_CHECKING:
     import networkx
@@ -476,6 +478,24 @@ class Result:
         frame: polars.DataFrame = needed("polars").from_arrow(self.to_arrow())
         return frame
 
+    def to_numpy(self) -> dict[str, Array]:
+        """Return the unread rows as a NumPy array for each column. This needs pyarrow.
+
+        Vectors or lists of numbers that have one length become one matrix of their stored type.
+        docs/reference/handle.md has the rules. A later call gives the same rows again.
+        """
+        from rayft.actors.tools.data_frames.numpy_columns import numpy_columns
+
+        return numpy_columns(self._gathered())
+
+    def to_subgraph(self, *, features: Features = (), edge_features: Features = ()) -> Subgraph:
+        """Return the result's nodes, relationships and paths as arrays, each entity once.
+
+        The arguments are those of ``Database.subgraph``. An end of a relationship has properties
+        only if the result has that node. Raises ``FrameError``; the call can then be repeated.
+        """
+        return subgraph_of(self._gathered_entities(), features, edge_features)
+
     def to_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
         """Return the result's nodes, relationships and paths as a graph of NetworkX.
 
@@ -596,6 +616,18 @@ class Result:
     async def ato_polars(self) -> polars.DataFrame:
         """Return a DataFrame as ``to_polars`` does, without blocking the event loop."""
         return await self._read_rest(self.to_polars)
+
+    async def ato_numpy(self) -> dict[str, Array]:
+        """Return arrays as ``to_numpy`` does, without blocking the event loop."""
+        return await self._read_rest(self.to_numpy)
+
+    async def ato_subgraph(
+        self, *, features: Features = (), edge_features: Features = ()
+    ) -> Subgraph:
+        """Return arrays as ``to_subgraph`` does, without blocking the event loop."""
+        return await self._read_rest(
+            lambda: self.to_subgraph(features=features, edge_features=edge_features)
+        )
 
     async def ato_networkx(self, *, flat: bool = True) -> networkx.MultiDiGraph:
         """Return a graph as ``to_networkx`` does, without blocking the event loop."""

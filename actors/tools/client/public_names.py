@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from rayft.actors.base.config import ConfigurationError
 from rayft.actors.base.errors import RayftError
+from rayft.actors.tools.client.arrays.sampler import Sampler
 from rayft.actors.tools.client.branch import Branch
 from rayft.actors.tools.client.bulk.import_summary import FileImportSummary, ImportSummary
 from rayft.actors.tools.client.bulk.write_summary import WriteSummary
@@ -25,6 +26,7 @@ from rayft.actors.tools.client.parameters import ParameterError
 from rayft.actors.tools.client.schema import Schema
 from rayft.actors.tools.data_frames.extras import MissingPackageError
 from rayft.actors.tools.data_frames.frame import FrameError
+from rayft.actors.tools.data_frames.subgraphs import Subgraph
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.graph.values import Node, Path, Relationship
 
@@ -48,7 +50,9 @@ __all__ = [
     "Relationship",
     "Result",
     "ResultError",
+    "Sampler",
     "Schema",
+    "Subgraph",
     "Transaction",
     "WriteSummary",
     "connect",

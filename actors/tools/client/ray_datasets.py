@@ -27,6 +27,7 @@ from rayft.actors.tools.client.bulk.write_summary import WriteSummary, WriteTall
 from rayft.actors.tools.client.query_runner import Options, QueryRunner, Session
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import Frame
+from rayft.actors.tools.data_frames.numpy_columns import ListSurvey, survey_lists
 
 if TYPE_CHECKING:
     from rayft.actors.tools.client.handle import Database
@@ -39,6 +40,7 @@ ray: Any = needed("ray")
 needed("ray.data")
 from ray.data.block import BlockAccessor, BlockMetadata  # noqa: E402
 from ray.data.datasource import Datasink, Datasource, ReadTask  # noqa: E402
+from ray.data.extensions import ArrowTensorArray  # noqa: E402
 
 # The servers close a transaction that is idle for a minute.
 ALIVE_SECONDS = 15.0
@@ -55,12 +57,16 @@ class ReadPlan(NamedTuple):
     snapshot: str  # the name of the graph's state; empty if the servers are too old to give one
     types: Sequence[Any] = ()  # the inferred type of each column
     error: RayftError | None = None  # the tasks raise it, so that it reaches the program
+    surveys: Sequence[ListSurvey] = ()  # of each column, if matrices are to become tensors
 
 
 class ReadPlanner:
     """Makes a ``ReadPlan`` when it is first needed, and keeps its snapshot until it is gone."""
 
-    def __init__(self, runner: QueryRunner, query: Query, timeout: float | None) -> None:
+    def __init__(
+        self, runner: QueryRunner, query: Query, timeout: float | None, tensors: bool = False
+    ) -> None:
+        self._tensors = tensors
         self._runner = runner
         self._query = query
         self._timeout = timeout
@@ -84,9 +90,12 @@ class ReadPlanner:
         session = Session(self._runner, Options(read=True, timeout=self._timeout, snapshot=True))
         threading.Thread(target=_keep_open, args=(session, self._ended), daemon=True).start()
         result = self._runner.run(*self._query, _part_options(session.snapshot, 0, 1))
+        surveys = [ListSurvey() for _ in result.fields if self._tensors]
         for columns in result._arrow_batches(1):
+            if surveys:
+                survey_lists(columns, surveys)
             columns.drop_rows()
-        return ReadPlan(session.snapshot, columns.types)
+        return ReadPlan(session.snapshot, columns.types, surveys=surveys)
 
 
 def _part_options(snapshot: str, number: int, count: int) -> Options:
@@ -132,19 +141,33 @@ class _Part:
         options = _part_options(plan.snapshot, number, count)
         result = self._database._runner.run(*self._query, options)
         for columns in result._arrow_batches(BLOCK_ROWS, plan.types):
-            yield columns.take_table()
+            yield _with_tensors(columns.take_table(), plan.surveys)
+
+
+def _with_tensors(table: Any, surveys: Sequence[ListSurvey]) -> Any:
+    for number, survey in enumerate(surveys):
+        if (matrix := survey.matrix(table.column(number))) is not None:
+            tensors = ArrowTensorArray.from_numpy(matrix)
+            table = table.set_column(number, table.column_names[number], tensors)
+    return table
 
 
 class QueryDatasource(Datasource):
     """A source of Ray Data that reads the rows of a query."""
 
     def __init__(
-        self, database: Database, text: str, parameters: Mapping[str, Any], timeout: float | None
+        self,
+        database: Database,
+        text: str,
+        parameters: Mapping[str, Any],
+        timeout: float | None,
+        tensors: bool = False,
     ) -> None:
         super().__init__()  # type: ignore[no-untyped-call]
         self._database = database
         self._query = text, dict(parameters)
         self._timeout = timeout
+        self._tensors = tensors
         self._planners: list[ReadPlanner] = []
 
     def __getstate__(self) -> dict[str, Any]:
@@ -165,7 +188,7 @@ class QueryDatasource(Datasource):
 
         Ray calls this repeatedly, so the snapshot is taken only when they run.
         """
-        planner = ReadPlanner(self._database._runner, self._query, self._timeout)
+        planner = ReadPlanner(self._database._runner, self._query, self._timeout, self._tensors)
         self._planners.append(planner)
         unknown = BlockMetadata(num_rows=None, size_bytes=None, exec_stats=None, input_files=None)
         count = max(1, parallelism)
@@ -185,9 +208,10 @@ def read_dataset(
     parameters: Mapping[str, Any],
     blocks: int | None,
     timeout: float | None,
+    tensors: bool = False,
 ) -> Any:
-    """Make the Dataset that ``Database.read`` returns."""
-    source = QueryDatasource(database, text, parameters, timeout)
+    """Make the Dataset that ``Database.read`` or ``read_arrays`` returns."""
+    source = QueryDatasource(database, text, parameters, timeout, tensors)
     if blocks is None:
         if not ray.is_initialized():
             ray.init()  # as Ray Data does by itself

@@ -52,6 +52,7 @@ class ArrowColumns:
         self._pieces: list[list[Any]] = [[] for _ in names]
         self.types = list(types) or [pa.null() for _ in names]
         self.rows = 0
+        self.with_vectors: set[int] = set()  # the columns in which a VECTOR was added
 
     def add_rows(self, rows: Sequence[Values]) -> None:
         """Add rows that are lists of values."""
@@ -66,6 +67,9 @@ class ArrowColumns:
         for number, piece in enumerate(pieces):
             self._pieces[number].append(piece)
             self.types[number] = join_types(self.types[number], _type_of_piece(piece))
+            is_listed = isinstance(piece, list) and pa.types.is_list(self.types[number])
+            if is_listed and NumberVector in map(type, piece):
+                self.with_vectors.add(number)
 
     def drop_rows(self) -> None:
         """Forget the rows that were added, and keep their types."""

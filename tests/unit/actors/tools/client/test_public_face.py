@@ -33,7 +33,9 @@ def test_every_exported_error_is_tried() -> None:
     assert exported == {type(error).__name__ for error in ERRORS} | {"RayftError"}
 
 
-@pytest.mark.parametrize("kind", [rayft.Database, rayft.Branch, rayft.Transaction, rayft.Result])
+@pytest.mark.parametrize(
+    "kind", [rayft.Database, rayft.Branch, rayft.Transaction, rayft.Result, rayft.Sampler]
+)
 def test_each_method_has_a_twin_for_await(kind: type) -> None:
     # These do not wait, or are another method's second name.
     plain = {"keys", "batches", "transaction", "run", "seen", "check_open", "as_of", "use"}

@@ -1,0 +1,1 @@
+"""The graph as arrays: subgraphs, samples of neighbourhoods, and random walks."""

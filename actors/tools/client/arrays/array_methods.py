@@ -1,0 +1,165 @@
+"""The methods of a handle that give arrays: a subgraph, a sampler, a Dataset with tensors."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Mapping
+from datetime import timedelta
+from functools import partial
+from typing import TYPE_CHECKING, Any, cast
+
+from rayft.actors.tools.client.arrays.sampler import Sampler
+from rayft.actors.tools.client.arrays.selection import Names, Selection
+from rayft.actors.tools.client.asynchronous import Aside
+from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.client.query_runner import QueryRunner
+from rayft.actors.tools.data_frames.subgraphs import Features, Subgraph
+
+if TYPE_CHECKING:
+    import ray.data
+
+    from rayft.actors.tools.client.handle import Database
+
+__all__ = ["ArrayMethods"]
+
+
+class ArrayMethods:
+    """A base of ``Database``."""
+
+    _aside: Aside
+    _runner: QueryRunner
+
+    def subgraph(
+        self,
+        labels: Names = None,
+        types: Names = None,
+        *,
+        features: Features = (),
+        edge_features: Features = (),
+        timeout: float | None = None,
+    ) -> Subgraph:
+        """Return nodes and the relationships between them as arrays, from one state of the graph.
+
+        ::
+
+            graph = db.subgraph("Airport", "ROUTE", features=["code", "embedding"])
+
+        Args:
+            labels, types: a name, or several of which one must fit. By default all.
+            features, edge_features: the properties of nodes and of relationships to read. A
+                mapping gives each a default for where it is missing, or None for no default.
+                Lists of numbers and vectors become one matrix of their stored type.
+            timeout: the time limit in seconds.
+
+        Raises:
+            FrameError: a feature is missing and has no default.
+            QueryError: a limit of queries is reached. Lists of unequal lengths raise either error.
+        """
+        selection = Selection(labels, types, features, edge_features, timeout)
+        return selection.subgraph(selection.read(self._runner, True, "subgraph"))
+
+    def sampler(
+        self,
+        labels: Names = None,
+        types: Names = None,
+        *,
+        features: Features = (),
+        edge_features: Features = (),
+        timeout: float | None = None,
+        freeze: bool = True,
+        expires_in: float | timedelta | None = 86_400,
+    ) -> Sampler:
+        """Return a sampler of neighbourhoods and random walks, for the graph as it is now.
+
+        ::
+
+            with db.sampler("Paper", "CITES", features="embedding") as sampler:
+                sample = sampler.sample(sampler.node_ids()[:512], [15, 10], seed=1)
+
+        Args:
+            labels, types, features, edge_features, timeout: as for ``subgraph``, for each call.
+            freeze: keep the present state in a branch until the sampler is closed. That needs the
+                privilege ``BRANCH``. With False, each call reads what this handle reads then.
+            expires_in: the seconds after which that branch drops itself, as for ``branch``.
+
+        Raises ``QueryError`` if the branch cannot be created.
+        """
+        database, name = cast("Database", self), f"sampler-{secrets.token_hex(8)}"
+        selection = Selection(labels, types, features, edge_features, timeout)
+        try:
+            branch = database.branch(name, expires_in=expires_in) if freeze else None
+        except QueryError as error:
+            error.add_note(
+                "A sampler keeps its state in a branch. With freeze=False it needs none, and each "
+                "call reads what the handle reads then."
+            )
+            raise
+        return Sampler._made(database, selection, branch)
+
+    def read_arrays(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        override_num_blocks: int | None = None,
+        timeout: float | None = None,
+        **more: Any,
+    ) -> ray.data.Dataset:
+        """Return a Dataset as ``read`` does, in whose batches embeddings are one matrix.
+
+        A column that is a matrix in ``Result.to_numpy`` is a tensor of that type in all blocks.
+        """
+        from rayft.actors.tools.client.ray_datasets import read_dataset
+
+        database, values = cast("Database", self), {**(parameters or {}), **more}
+        dataset: ray.data.Dataset = read_dataset(
+            database, text, values, override_num_blocks, timeout, tensors=True
+        )
+        return dataset
+
+    async def asubgraph(
+        self,
+        labels: Names = None,
+        types: Names = None,
+        *,
+        features: Features = (),
+        edge_features: Features = (),
+        timeout: float | None = None,
+    ) -> Subgraph:
+        """Return arrays as ``subgraph`` does, without blocking the event loop."""
+        work = partial(self.subgraph, labels, types, features=features, edge_features=edge_features)
+        return await self._aside.aside(lambda: work(timeout=timeout))
+
+    async def asampler(
+        self,
+        labels: Names = None,
+        types: Names = None,
+        *,
+        features: Features = (),
+        edge_features: Features = (),
+        timeout: float | None = None,
+        freeze: bool = True,
+        expires_in: float | timedelta | None = 86_400,
+    ) -> Sampler:
+        """Return a sampler as ``sampler`` does, without blocking the event loop."""
+        work = partial(self.sampler, labels, types, features=features, edge_features=edge_features)
+        return await self._aside.aside(
+            lambda: work(timeout=timeout, freeze=freeze, expires_in=expires_in)
+        )
+
+    async def aread_arrays(
+        self,
+        text: str,
+        parameters: Mapping[str, Any] | None = None,
+        /,
+        *,
+        override_num_blocks: int | None = None,
+        timeout: float | None = None,
+        **more: Any,
+    ) -> ray.data.Dataset:
+        """Return a Dataset as ``read_arrays`` does, without blocking the event loop."""
+        values, blocks = {**(parameters or {}), **more}, override_num_blocks
+        return await self._aside.aside(
+            lambda: self.read_arrays(text, values, override_num_blocks=blocks, timeout=timeout)
+        )

@@ -1,0 +1,161 @@
+"""``Sampler``: neighbourhoods and walks from one state of the graph.
+
+That state is a branch to which nobody writes. Unlike a transaction's snapshot, a branch is on all
+servers and outlives each of them, and it may last longer than a query.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any, Literal
+
+import numpy as np
+
+from rayft.actors.tools.client.arrays.selection import Pages, Selection, joined_ids
+from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.data_frames.subgraphs import Subgraph, id_array
+from rayft.bolt import status as codes
+from rayft.graph.values.feature_arrays import Array
+
+if TYPE_CHECKING:
+    from rayft.actors.tools.client.branch import Branch
+    from rayft.actors.tools.client.handle import Database
+
+__all__ = ["Sampler"]
+
+Direction = Literal["in", "out", "both"]
+
+
+class Sampler:
+    """Draws neighbourhoods and random walks on the servers, as ``Database.sampler`` returns it.
+
+    Threads may share it, and it can be passed to Ray's tasks and actors. The same arguments and
+    ``seed`` give the same result on every server. A call whose server is lost is made again.
+    ``database`` is a handle to the sampled state, for queries such as that for the training set.
+    The end of a ``with`` or ``async with`` block closes the sampler.
+    """
+
+    database: Database
+    _selection: Selection
+    _branch: Branch | None  # only the original has it, so that no copy drops it
+    _is_frozen: bool
+
+    @classmethod
+    def _made(cls, database: Database, selection: Selection, branch: Branch | None) -> Sampler:
+        self = cls()
+        self.database, self._selection, self._branch = branch or database, selection, branch
+        self._is_frozen = branch is not None
+        return self
+
+    def node_ids(self) -> Array:
+        """Return ``id(n)`` of all nodes that have one of the sampler's labels, ascending."""
+        return joined_ids(self._read("nodes")["nodes"])
+
+    def sample(
+        self, nodes: Any, fan_outs: Sequence[int], *, seed: int, direction: Direction = "in"
+    ) -> Subgraph:
+        """Return a sample of the neighbourhoods of some nodes, with its features.
+
+        Each hop draws relationships, uniformly and without replacement, for the nodes that the
+        hop before has added. An edge leads from the drawn neighbour to the node for which it was
+        drawn, as messages flow in a graph neural network.
+
+        Args:
+            nodes: ``id(n)`` of different nodes. They come first in the sample, in this order.
+            fan_outs: for each hop, the most relationships of a node: up to 1,000, or -1 for all.
+            seed: an integer that is not negative.
+            direction: whether a node's incoming or outgoing relationships are drawn, or both.
+
+        Raises:
+            QueryError: a node is not there, an argument is wrong, or a limit is reached.
+            FrameError: a feature is missing and has no default.
+        """
+        ids = id_array(nodes)
+        pages = self._read(
+            "sample", nodes=ids.tobytes(), fanOuts=fan_outs, seed=seed, direction=direction
+        )
+        return self._selection.subgraph(pages, ids.size)
+
+    def batches(
+        self,
+        nodes: Any,
+        fan_outs: Sequence[int],
+        *,
+        batch_size: int,
+        seed: int,
+        direction: Direction = "in",
+    ) -> Iterator[Subgraph]:
+        """Shuffle the nodes, and yield a ``sample`` for each ``batch_size`` of them: one epoch."""
+        if batch_size < 1:
+            raise ValueError(f"batch_size must be at least 1, not {batch_size}")
+        rng = np.random.default_rng(seed)
+        ids = rng.permutation(id_array(nodes).ravel())
+        for start in range(0, len(ids), batch_size):
+            some, own_seed = ids[start : start + batch_size], int(rng.integers(2**63))
+            yield self.sample(some, fan_outs, seed=own_seed, direction=direction)
+
+    def walks(self, nodes: Any, steps: int, *, seed: int, direction: Direction = "out") -> Array:
+        """Return a uniform random walk from each node, as a row of ``steps + 1`` ids.
+
+        A node may be given several times. After a dead end, a row has -1. Raises ``QueryError``.
+        """
+        ids = id_array(nodes).tobytes()
+        pages = self._read("walks", nodes=ids, steps=steps, seed=seed, direction=direction)
+        return joined_ids(pages["walks"])
+
+    def close(self) -> None:
+        """Release the sampled state, for all copies. Closing a copy does nothing."""
+        self.__exit__(None, None, None)
+
+    async def anode_ids(self) -> Array:
+        """Return ids as ``node_ids`` does, without blocking the event loop."""
+        return await self.database._aside.aside(self.node_ids)
+
+    async def asample(
+        self, nodes: Any, fan_outs: Sequence[int], *, seed: int, direction: Direction = "in"
+    ) -> Subgraph:
+        """Draw a sample as ``sample`` does, without blocking the event loop."""
+        work = partial(self.sample, nodes, fan_outs, seed=seed, direction=direction)
+        return await self.database._aside.aside(work)
+
+    async def awalks(
+        self, nodes: Any, steps: int, *, seed: int, direction: Direction = "out"
+    ) -> Array:
+        """Draw walks as ``walks`` does, without blocking the event loop."""
+        work = partial(self.walks, nodes, steps, seed=seed, direction=direction)
+        return await self.database._aside.aside(work)
+
+    async def aclose(self) -> None:
+        """Release the state as ``close`` does, without blocking the event loop."""
+        await self.__aexit__(None, None, None)
+
+    def _read(self, procedure: str, **options: Any) -> Pages:
+        # Any server that has the branch has all of it, so the leader need not be asked.
+        level = "bookmark" if self._is_frozen else True
+        try:
+            return self._selection.read(self.database._runner, level, procedure, **options)
+        except QueryError as error:
+            if self._is_frozen and error.code == codes.DATABASE_NOT_FOUND:
+                error.add_note("The sampler was closed, or its time (expires_in) is over.")
+            raise
+
+    def __enter__(self) -> Sampler:
+        return self
+
+    def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
+        if self._branch is not None:
+            self._branch.__exit__(kind, error, trace)
+            self._branch = None
+
+    async def __aenter__(self) -> Sampler:
+        return self
+
+    async def __aexit__(self, kind: Any, error: Any, trace: Any) -> None:
+        await self.database._aside.aside(lambda: self.__exit__(kind, error, trace))
+
+    def __getstate__(self) -> dict[str, Any]:
+        return {**vars(self), "_branch": None}
+
+    def __repr__(self) -> str:
+        return f"<Sampler of {self.database.name or '(home)'}>"

@@ -1,0 +1,95 @@
+"""Calls ``rayft.arrays.*`` for some labels, types and features, and joins the pages of arrays."""
+
+from __future__ import annotations
+
+import time
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import numpy as np
+
+from rayft.actors.tools.client.errors import QueryError
+from rayft.actors.tools.client.query_runner import (
+    RECONNECT_SECONDS_MAX,
+    Options,
+    QueryRunner,
+    retry_pauses,
+)
+from rayft.actors.tools.data_frames.subgraphs import Features, Subgraph, defaults_of, filled_feature
+from rayft.bolt import status as codes
+from rayft.graph.values.feature_arrays import Array
+
+__all__ = ["Names", "Pages", "Selection", "joined_ids"]
+
+Names = str | Sequence[str] | None
+Pages = Mapping[str, list[Array]]
+
+
+class Selection:
+    """The part of a graph that is read, and the time limit of each call."""
+
+    def __init__(
+        self,
+        labels: Names,
+        types: Names,
+        features: Features,
+        edge_features: Features,
+        timeout: float | None,
+    ) -> None:
+        self._defaults = {"node": defaults_of(features), "relationship": defaults_of(edge_features)}
+        self._timeout = timeout
+        self._options = {
+            "labels": [labels] if isinstance(labels, str) else labels,
+            "types": [types] if isinstance(types, str) else types,
+            **{f"{entity}Features": list(names) for entity, names in self._defaults.items()},
+        }
+
+    def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
+        """Call a procedure, and again if its server is lost in the middle of the answer."""
+        text, values = f"CALL rayft.arrays.{procedure}($o)", {"o": {**self._options, **more}}
+        pauses = retry_pauses(time.monotonic() + (self._timeout or RECONNECT_SECONDS_MAX))
+        while True:
+            pages = defaultdict[str, list[Array]](list)
+            try:
+                for name, *page in runner.run(text, values, Options(level, timeout=self._timeout)):
+                    pages[name].append(_decoded(*page))
+                return pages
+            except QueryError as error:
+                if error.code == codes.MEMORY_POOL_OUT_OF_MEMORY:  # it would need as much again
+                    raise
+                is_passing = error.retryable or error.code == codes.COMMIT_OUTCOME_UNKNOWN
+                if not is_passing or (pause := next(pauses, None)) is None:
+                    raise
+            time.sleep(pause)
+
+    def subgraph(self, pages: Pages, batch_size: int | None = None) -> Subgraph:
+        """Join the answer of ``subgraph`` or ``sample``. Raises ``FrameError``."""
+        nodes, edges = joined_ids(pages["nodes"]), joined_ids(pages["edges"])
+        return Subgraph(
+            nodes,
+            edges,
+            joined_ids(pages["sources"] + pages["targets"]).reshape(2, len(edges)),
+            self._features(pages, "node", nodes),
+            self._features(pages, "relationship", edges),
+            batch_size,
+        )
+
+    def _features(self, pages: Pages, entity: str, ids: Array) -> dict[str, Array]:
+        found = {}
+        for name, default in self._defaults[entity].items():
+            is_present = np.concatenate([np.empty(0, np.bool_), *pages[f"has {entity} {name}"]])
+            values = pages[f"{entity} {name}"]
+            found[name] = filled_feature(name, default, entity, ids, is_present, values)
+        return found
+
+
+def joined_ids(pages: Sequence[Array]) -> Array:
+    """Pages of ids or positions as one new array of 64-bit integers."""
+    return np.concatenate(pages, dtype=np.int64)
+
+
+def _decoded(dtype: str, shape: list[int], data: Any) -> Array:
+    if isinstance(data, list):
+        return np.fromiter(data, object, len(data))
+    return np.frombuffer(data, dtype).reshape(shape)

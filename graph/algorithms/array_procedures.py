@@ -1,0 +1,190 @@
+"""``rayft.arrays.*``: subgraphs, samples and walks as arrays, for the Python handle.
+
+One call gives the structure and the features, so both are of one state. Each row is a page of a
+named array: its NumPy type, its shape, and its bytes or a list of its objects. A feature is two
+arrays: ``has node KEY`` says which nodes have the property, and ``node KEY`` has their values.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import Any, Final
+
+import numpy as np
+
+from rayft.graph.algorithms.projection import node_ids, project
+from rayft.graph.algorithms.sampling import ALL, Neighbours, random_walks, sample_neighbourhoods
+from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
+from rayft.graph.errors import CypherArgumentError
+from rayft.graph.storage.base.distinct import distinct
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.storage.schema import NODE, RELATIONSHIP, VECTOR, IndexInfo
+from rayft.graph.values.feature_arrays import Array, feature_array
+from rayft.graph.values.vector import Chunk, IntArray, Vector
+
+__all__ = ["ARRAY_PROCEDURES"]
+
+# A node's draw takes time in the square of the fan-out.
+FAN_OUT_MAX: Final = 1_000
+# A step has a fixed cost, however few walks there are.
+STEPS_MAX: Final = 100_000
+_PAGE_BYTES: Final = 1 << 20
+# So many values of a property are read between two looks at the time and the memory.
+_FEATURE_ROWS: Final = 4_096
+_OUTPUTS: Final = (("name", "string"), ("type", "string"), ("shape", "any"), ("data", "any"))
+
+Options = dict[str, Any]
+Arrays = Iterator[tuple[str, Array]]
+
+
+def _nodes(call: Call, options: Options) -> Arrays:
+    yield "nodes", node_ids(call.root, _names(options, "labels"), call.budget)
+
+
+def _subgraph(call: Call, options: Options) -> Arrays:
+    labels, types = _names(options, "labels"), _names(options, "types")
+    graph = project(call.root, call.budget, labels=labels, types=types, relationships=True)
+    assert graph.relationships is not None
+    return _with_features(
+        call, options, graph.ids, graph.relationships, graph.sources, graph.targets
+    )
+
+
+def _sample(call: Call, options: Options) -> Arrays:
+    graph, nodes, seed = _start(call, options)
+    if not isinstance(fan_outs := options.get("fanOuts"), list):
+        raise CypherArgumentError("The fan-outs must be a list with a number for each hop.")
+    fan_outs = [_integer(each, "A fan-out", ALL, FAN_OUT_MAX) for each in fan_outs]
+    if len(distinct(nodes)) < len(nodes):
+        raise CypherArgumentError("A node is given twice. A sample starts at different nodes.")
+    return _with_features(call, options, *sample_neighbourhoods(graph, nodes, fan_outs, seed))
+
+
+def _walks(call: Call, options: Options) -> Arrays:
+    graph, nodes, seed = _start(call, options)
+    steps = _integer(options.get("steps"), "The number of steps", 0, STEPS_MAX)
+    yield "walks", random_walks(graph, nodes, steps, seed)
+
+
+def _start(call: Call, options: Options) -> tuple[Neighbours, IntArray, int]:
+    """Check what samples and walks share: the graph, the first nodes and the seed."""
+    direction, data = options.get("direction"), options.get("nodes")
+    if direction not in ("in", "out", "both"):
+        raise CypherArgumentError("The direction must be 'in', 'out' or 'both'.")
+    if not isinstance(data, bytes) or len(data) % 8:
+        raise CypherArgumentError("The nodes must be ids of 8 little-endian bytes each.")
+    labels, types = _names(options, "labels"), _names(options, "types")
+    graph = Neighbours(call.root, call.budget, labels, types, direction)
+    nodes = np.frombuffer(data, "<i8").astype(np.int64)
+    is_known = (nodes >= 0) & (nodes < call.root.next_node_id)
+    if is_known.any():
+        is_known[is_known.nonzero()] = graph.includes(nodes[is_known])
+    if not is_known.all():
+        raise CypherArgumentError(
+            f"The sampled graph has no node with the id {nodes[~is_known][0]}. Give values of"
+            " id(n), for nodes that its state has and that have one of its labels."
+        )
+    return graph, nodes, _integer(options.get("seed"), "The seed", 0, 2**63 - 1)
+
+
+def _integer(value: Any, subject: str, least: int, greatest: int) -> int:
+    if type(value) is not int or not least <= value <= greatest:
+        raise CypherArgumentError(
+            f"{subject} must be an integer from {least} to {greatest:,}, not {value!r:.50}."
+        )
+    return value
+
+
+def _names(options: Options, key: str) -> tuple[str, ...] | None:
+    if (names := options.get(key)) is None:
+        return None
+    if not isinstance(names, list) or any(type(name) is not str for name in names):
+        raise CypherArgumentError(f"`{key}` must be a list of names.")
+    return tuple(dict.fromkeys(names))
+
+
+def _with_features(
+    call: Call, options: Options, nodes: IntArray, edges: IntArray, sources: Array, targets: Array
+) -> Arrays:
+    yield from (("nodes", nodes), ("edges", edges), ("sources", sources), ("targets", targets))
+    for entity, ids in ((NODE, nodes), (RELATIONSHIP, edges)):
+        for key in _names(options, f"{entity}Features") or ():
+            left, of_nodes = ids, entity == NODE
+            while len(page := left[:_FEATURE_ROWS]):
+                if call.root.may_be_large(key, of_nodes=of_nodes):
+                    page = page[: call.root.rows_that_fit(page, of_nodes=of_nodes)]
+                is_present, values = _feature(call.root, entity, key, page)
+                call.budget.expect(2 * values.nbytes)
+                yield f"has {entity} {key}", is_present
+                if len(values):
+                    yield f"{entity} {key}", values
+                left = left[len(page) :]
+
+
+def _feature(root: GraphReads, entity: str, key: str, ids: IntArray) -> tuple[Array, Array]:
+    """Which entities have a property, and their values. Packed lists are not unpacked."""
+    stored = partial(root.stored_values, IndexInfo("", VECTOR, entity, "", (key,)), key)
+    is_packed = root.key_id(key) is not None and type(stored(ids[:1])[0]) is array
+    if is_packed and set(map(type, values := stored(ids))) == {array}:
+        is_present = np.ones(len(ids), np.bool_)
+    else:
+        column = (root.node_property if entity == NODE else root.relationship_property)(ids, key)
+        is_present = ~column.null_mask()
+        if column.typed:
+            return is_present, column.data[is_present]
+        values = [value for value in column.to_list() if value is not None]
+    try:
+        return is_present, feature_array(values)
+    except ValueError as error:
+        raise CypherArgumentError(f"`{key}` {error}, but a feature has one length.") from None
+
+
+def _pages(
+    arrays: Callable[[Call, Options], Arrays], call: Call, arguments: tuple[Any, ...]
+) -> Iterator[Chunk]:
+    if not isinstance(options := arguments[0], dict):
+        raise CypherArgumentError("The options must be a map.")
+    rows, size = list[tuple[Any, ...]](), 0
+    for name, whole in arrays(call, options):
+        count = max(1, _PAGE_BYTES // max(1, whole[:1].nbytes))
+        for start in range(0, max(1, len(whole)), count):
+            call.budget.check()
+            page = _narrowed(name, whole[start : start + count])
+            data = page.tolist() if page.dtype.hasobject else page.tobytes()
+            rows.append((name, page.dtype.str, list(page.shape), data))
+            size += _PAGE_BYTES if page.dtype.hasobject else page.nbytes
+            if size >= _PAGE_BYTES:
+                yield _chunk(rows)
+                rows, size = [], 0
+    if rows:
+        yield _chunk(rows)
+
+
+def _narrowed(name: str, page: Array) -> Array:
+    """Ids and positions travel with 32 bits where these hold them. Features keep their type."""
+    is_narrow = " " not in name and page.max(initial=0) < 2**31
+    return page.astype(np.int32, order="C", copy=False) if is_narrow else page
+
+
+def _chunk(rows: list[tuple[Any, ...]]) -> Chunk:
+    columns = zip(_OUTPUTS, zip(*rows, strict=True), strict=True)
+    return Chunk({name: Vector.objects(list(cells)) for (name, _), cells in columns}, len(rows))
+
+
+ARRAY_PROCEDURES: Procedures = {
+    name: Procedure(
+        name,
+        (("options", "map"),),
+        _OUTPUTS,
+        compute=partial(_pages, arrays),
+        description=f"{subject} as arrays, for the Python handle.",
+    )
+    for name, arrays, subject in (
+        ("rayft.arrays.nodes", _nodes, "The ids of nodes"),
+        ("rayft.arrays.sample", _sample, "A sample of neighbourhoods"),
+        ("rayft.arrays.subgraph", _subgraph, "A subgraph"),
+        ("rayft.arrays.walks", _walks, "Random walks"),
+    )
+}
