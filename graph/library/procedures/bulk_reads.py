@@ -3,23 +3,29 @@
 The first gives the ids of a label's nodes, or the ids and ends of a type's relationships. The
 second gives properties for a column of ids. Each call answers with one page: the number of its
 rows, and then its columns as a write set has them (``write_set_codec.py``).
+
+A hidden property reads as a missing one, so a refresh first asks ``rayft.import.unreadable``.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Any, Final
 
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.library.procedures.bulk_procedures import decoded_column
+from rayft.graph.restricted.reads import pages
+from rayft.graph.restricted.rules import read_rules
 from rayft.graph.storage.write_set_codec import ByteReader, write_vector
 from rayft.graph.values.vector import Chunk, Kind, Vector
 
-__all__ = ["BULK_READS", "PAGE_ROWS_MAX", "READ", "SCAN", "decode_page"]
+__all__ = ["BULK_READS", "PAGE_ROWS_MAX", "READ", "SCAN", "UNREADABLE", "decode_page"]
 
 SCAN: Final = "rayft.import.scan"
 READ: Final = "rayft.import.read"
+UNREADABLE: Final = "rayft.import.unreadable"
 # A column of so many values is read between two looks at the time and the memory.
 PAGE_ROWS_MAX: Final = 65_536
 
@@ -78,6 +84,28 @@ def _after_null(values: Vector) -> Vector:
     return Vector.from_values([None, *values.to_list()])
 
 
+def _unreadable(call: Call, arguments: tuple[Any, ...]) -> Iterator[Chunk]:
+    """Give the keys that the user may not read of some visible member of a label or type.
+
+    Privileges and visible labels alone decide, so the answer does not tell who has such a property.
+    """
+    (of_nodes, name, keys), root = arguments, call.root
+    if not isinstance(keys, list) or any(type(one) is not str for one in (name, *keys)):
+        raise CypherArgumentError(f"{UNREADABLE} takes a label or type, and a list of keys.")
+    if root.restrictions is None:
+        return
+    rule_of = partial(read_rules(root.restrictions).key, of_nodes=bool(of_nodes))
+    rules = {key: rule for key in keys if (rule := rule_of(key)) is not None}
+    scan = root.scan_nodes if of_nodes else root.scan_relationships
+    for ids in pages(partial(scan, name)) if rules else ():
+        names = root.label_sets(ids)[1] if of_nodes else [(name,)]
+        for key in list(rules):
+            call.budget.check()
+            if not all(map(rules[key].allows, names)):
+                del rules[key]
+                yield Chunk({"key": Vector.from_values([key])}, 1)
+
+
 BULK_READS: Procedures = {
     SCAN: Procedure(
         SCAN,
@@ -92,5 +120,12 @@ BULK_READS: Procedures = {
         (("page", "any"),),
         compute=_read,
         description="Reads columns of properties for 'rayft import --refresh'.",
+    ),
+    UNREADABLE: Procedure(
+        UNREADABLE,
+        (("nodes", "boolean"), ("name", "string"), ("keys", "any")),
+        (("key", "string"),),
+        compute=_unreadable,
+        description="Lists the properties that 'rayft import --refresh' may not compare.",
     ),
 }

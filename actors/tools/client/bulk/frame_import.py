@@ -36,7 +36,7 @@ from rayft.actors.tools.transfer.existing import SEVERAL, Existing
 from rayft.actors.tools.transfer.id_table import NOWHERE
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.mapping.model import Reference, TableMapping
-from rayft.actors.tools.transfer.refresh.run import RefreshOptions, refresh_tables
+from rayft.actors.tools.transfer.refresh.run import RefreshOptions, check_ends, refresh_tables
 from rayft.actors.tools.transfer.refresh.summary import RefreshSummary
 from rayft.actors.tools.transfer.table_import import import_tables, unique_keys
 from rayft.actors.tools.transfer.tables.csv_columns import NATIVE, Column
@@ -139,6 +139,7 @@ def refresh_relationships(
     _check_relationships(kind, missing_nodes)
     frame = _KeyedFrame(source)
     with _database(runner) as database, notebook_progress(frame.row_count) as progress:
+        check_ends(database, [_reference(database, frame, one, create=False) for one in ends])
         table, mapping, count = _relationship_table(database, frame, kind, ends, key, missing_nodes)
         summary = refresh_tables(database, [MappedTable(table, mapping)], options, progress)
     return replace(summary, skipped=frame.row_count - count)

@@ -32,7 +32,7 @@ from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
 from rayft.actors.tools.transfer.refresh.difference import NEW, Difference, Rows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.matching import Matcher
-from rayft.actors.tools.transfer.refresh.stored import joined_ids, read_pages
+from rayft.actors.tools.transfer.refresh.stored import check_readable, joined_ids, read_pages
 from rayft.actors.tools.transfer.table_import import sources_of
 from rayft.graph.storage.base.distinct import among, common, distinct, without
 from rayft.graph.values.vector import IntArray
@@ -199,6 +199,8 @@ class Comparison:
         """Look nodes up by their keys, as the graph will be after the refresh."""
         assert keys.identity is not None
         if keys.identity not in self._new_keys:
+            label, key = keys.identity.label, keys.identity.properties
+            check_readable(self._database, label, key, of_nodes=True)
             self._new_keys[keys.identity] = self._keys_to_write(keys.identity)
         written, outdated = self._new_keys[keys.identity]
         ids = self._existing.nodes_with(keys)

@@ -18,7 +18,12 @@ from rayft.actors.tools.transfer.entity_batches import Batch
 from rayft.actors.tools.transfer.refresh.difference import NEW, Changes, Rows
 from rayft.actors.tools.transfer.refresh.hashes import cell_hashes
 from rayft.actors.tools.transfer.refresh.pairing import identities, paired
-from rayft.actors.tools.transfer.refresh.stored import Stored, joined_ids, read_pages
+from rayft.actors.tools.transfer.refresh.stored import (
+    Stored,
+    check_readable,
+    joined_ids,
+    read_pages,
+)
 from rayft.graph.errors import GraphError
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
@@ -98,6 +103,7 @@ class Matcher:
             changes = self.changes[shape.names[0]]
             for label in shape.names[1:]:
                 if shape.key and label in self.changes and len(rows.added):
+                    check_readable(self._database, label, shape.key, of_nodes=True)
                     stored = self.stored(label)
                     places = self._pair(rows, shape, stored, np.isin(stored.ids, ids))
                     changes.also_changed = joined_ids([changes.also_changed, stored.ids[places]])

@@ -14,16 +14,18 @@ from rayft.actors.tools.transfer.cluster import Database, ImportStopped, ScriptD
 from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.importer import OF_ROWS, SHOWN_MAX
 from rayft.actors.tools.transfer.mapping.mapped_table import MappedTable
+from rayft.actors.tools.transfer.mapping.model import Reference
 from rayft.actors.tools.transfer.plan import Plan, goes_on
 from rayft.actors.tools.transfer.refresh.comparison import Comparison
 from rayft.actors.tools.transfer.refresh.difference import Difference
+from rayft.actors.tools.transfer.refresh.stored import check_readable
 from rayft.actors.tools.transfer.refresh.summary import REMOVED_FRACTION_MAX, RefreshSummary
 from rayft.actors.tools.transfer.refresh.writer import DifferenceWriter
 from rayft.actors.tools.transfer.table_import import constrain_keys
 from rayft.graph.cypher.runtime.procedure import NOT_FOUND
 from rayft.graph.errors import GraphError
 
-__all__ = ["RefreshOptions", "refresh_plan", "refresh_tables"]
+__all__ = ["RefreshOptions", "check_ends", "refresh_plan", "refresh_tables"]
 
 _NOT_DONE: Final = "Nothing was written."
 _REFUSALS: Final = (*OF_ROWS, "Neo.ClientError.Security.Forbidden")
@@ -104,6 +106,13 @@ def refresh_tables(
     with _writing("only deletions are left"):
         writer.remove()
     return summary
+
+
+def check_ends(database: Database, ends: Sequence[Reference]) -> None:
+    """Raise ``FileProblem`` for a hidden key, before a caller looks the ends of rows up itself."""
+    with _before_writing():
+        for end in ends:
+            check_readable(database, end.label, end.key, of_nodes=True)
 
 
 def _problems(difference: Difference, options: RefreshOptions) -> Iterator[str]:

@@ -8,15 +8,23 @@ from typing import Final
 import numpy as np
 
 from rayft.actors.tools.transfer.cluster import Database
+from rayft.actors.tools.transfer.entities import FileProblem
 from rayft.actors.tools.transfer.refresh.hashes import RowIndex, cell_hashes, row_hashes
 from rayft.graph.library.procedures.bulk_procedures import encode_column
-from rayft.graph.library.procedures.bulk_reads import PAGE_ROWS_MAX, READ, SCAN, decode_page
+from rayft.graph.library.procedures.bulk_reads import (
+    PAGE_ROWS_MAX,
+    READ,
+    SCAN,
+    UNREADABLE,
+    decode_page,
+)
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["Stored", "joined_ids", "read_pages"]
+__all__ = ["Stored", "check_readable", "joined_ids", "read_pages"]
 
 _SCAN: Final = f"CALL {SCAN}($nodes, $name, $start) YIELD page, following RETURN page, following"
 _READ: Final = f"CALL {READ}($nodes, $ids, $keys) YIELD page RETURN page"
+_UNREADABLE: Final = f"CALL {UNREADABLE}($nodes, $name, $keys) YIELD key RETURN key"
 _FIRST_PAGE_ROWS: Final = 1_000
 _PAGE_BYTES: Final = 2 * 2**20
 
@@ -26,6 +34,7 @@ class Stored:
 
     def __init__(self, database: Database, name: str, *, of_nodes: bool) -> None:
         self._database = database
+        self._name = name
         self._of_nodes = of_nodes
         self._indexes: dict[tuple[str, ...], RowIndex] = {}
         pages = []
@@ -45,6 +54,7 @@ class Stored:
             return np.full(count, -1, np.int64)
         keys = tuple(sorted(properties))
         if keys not in self._indexes:
+            check_readable(self._database, self._name, keys, of_nodes=self._of_nodes)
             hashes = np.empty(len(self.ids), np.int64)
             for rows, page in read_pages(self._database, self.ids, keys, of_nodes=self._of_nodes):
                 columns = [*(ids[rows] for ids in self.ends), *map(cell_hashes, page)]
@@ -53,6 +63,17 @@ class Stored:
         hashes = row_hashes([*ends, *(cell_hashes(properties[key]) for key in keys)], count)
         places = self._indexes[keys].claim(hashes, self.claimed)
         return np.where(places < 0, -1, self.ids[places])
+
+
+def check_readable(database: Database, name: str, keys: Sequence[str], *, of_nodes: bool) -> None:
+    """Raise ``FileProblem`` if a member hides one of the keys: no row would find that member."""
+    if rows := database.run(_UNREADABLE, {"nodes": of_nodes, "name": name, "keys": list(keys)}):
+        hidden = ", ".join(repr(key) for (key,) in rows)
+        raise FileProblem(
+            f"this user may not read {hidden} of some {'nodes' if of_nodes else 'relationships'} "
+            f":{name}, so a refresh cannot compare them with the input. Give the user the "
+            "privilege READ for that, or refresh as another user"
+        )
 
 
 def read_pages(

@@ -12,8 +12,11 @@ from typing import Any
 import pandas as pd
 import pyarrow as pa
 import pytest
+from bolt_cluster import BoltCluster
 
 import rayft
+from rayft.actors.database.auth import passwords
+from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
 from rayft.actors.tools.client.bulk.batch_writer import BatchWriter
 from rayft.actors.tools.data_frames.frame import Frame
 from rayft.actors.tools.transfer.refresh import stored, writer
@@ -177,6 +180,44 @@ def test_a_broken_constraint_deletes_nothing(db: rayft.Database) -> None:
     with pytest.raises(rayft.FrameError, match="no node or relationship was deleted"):
         db.refresh_nodes([{"id": 0, "v": 1}, {"id": 1, "v": 1}], "A", key="id")
     assert len(content(db)) == 3
+
+
+@pytest.mark.extended
+def test_a_hidden_key_or_column_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    files(players="id,a_id 7,0 8,1")
+    links = [{"a": 0, "b": 1}, {"a": 1, "b": 2}]
+    ends: dict[str, Any] = {"start": ("A", {"id": "a"}), "end": ("A", {"id": "b"})}
+    foreign: dict[str, Any] = {"reference": "players.a_id=A.id", "skip_missing_nodes": True}
+    settings = AuthenticationSettings(True, ("ada", passwords.hash_password("her password")))
+    with BoltCluster(1, settings) as cluster:
+        cluster.leader()
+        with rayft.connect(cluster.address(), auth=("ada", "her password")) as db:
+            db.run_script("""
+                CREATE (:A:Vip {id: 0, score: 1})-[:R]->(:A {id: 1})-[:R]->(:A {id: 2}),
+                    (b:B {id: 0, pay: 1})-[:S {pay: 1}]->(b);
+                CREATE USER bob SET PASSWORD 'his password' CHANGE NOT REQUIRED;
+                CREATE ROLE loader; GRANT ROLE loader, publisher TO bob;
+                DENY READ {id} ON GRAPH neo4j NODES Vip TO loader;
+                DENY READ {pay} ON GRAPH neo4j TO loader""")
+            db.refresh_files(".", **foreign)
+            before, paid = content(db), [{"a": 0, "pay": 1}]
+            loop: dict[str, Any] = dict.fromkeys(ends, ("B", {"id": "a"}))
+            with rayft.connect(cluster.address(), auth=("bob", "his password")) as bob:
+                for refresh in (
+                    lambda: bob.refresh_nodes(numbered(3), "A", key="id"),
+                    lambda: bob.refresh_nodes([{"id": 0, "pay": None}], "B", key="id"),
+                    lambda: bob.refresh_relationships(links, "R", **ends, missing_nodes="skip"),
+                    lambda: bob.refresh_relationships(links, "R", **ends, missing_nodes="create"),
+                    lambda: bob.refresh_relationships(paid, "S", **loop, key="pay", max_removed=1),
+                    lambda: bob.refresh_files(".", **foreign),
+                ):
+                    with pytest.raises(rayft.FrameError, match=r"may not read .*Nothing was writ"):
+                        refresh()
+                    assert content(db) == before
+                assert counts(bob.refresh_nodes(numbered(2), "B", key="id")) == (1, 0, 0, 1)
+                db.query("DENY TRAVERSE ON GRAPH neo4j NODES Vip TO loader")  # no error betrays it
+                assert bob.refresh_nodes(numbered(3)[1:], "A", key="id").unchanged == 2
 
 
 TEAMS = {"teams": "id,name 1,Red 2,Blue 3,Tan"}
