@@ -56,7 +56,9 @@ class ArrayMethods:
             QueryError: a limit of queries is reached. Lists of unequal lengths raise either error.
         """
         selection = Selection(labels, types, features, edge_features, timeout)
-        return selection.subgraph(selection.read(self._runner, True, "subgraph"))
+        pages = selection.read(self._runner, True, "subgraph")
+        selection.warn_of_unknown_names(self._runner)
+        return selection.subgraph(pages)
 
     def sampler(
         self,
@@ -86,6 +88,7 @@ class ArrayMethods:
         """
         database, name = cast("Database", self), f"sampler-{secrets.token_hex(8)}"
         selection = Selection(labels, types, features, edge_features, timeout)
+        selection.warn_of_unknown_names(self._runner)
         try:
             branch = database.branch(name, expires_in=expires_in) if freeze else None
         except QueryError as error:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
 import numpy as np
@@ -18,6 +19,7 @@ from rayft.actors.tools.client.query_runner import (
 )
 from rayft.actors.tools.data_frames.subgraphs import Features, Subgraph, defaults_of, filled_feature
 from rayft.bolt import status as codes
+from rayft.graph.cypher.syntax.literals import quoted_name
 from rayft.graph.values.feature_arrays import Array
 
 __all__ = ["Names", "Pages", "Selection", "joined_ids"]
@@ -44,6 +46,21 @@ class Selection:
             "types": [types] if isinstance(types, str) else types,
             **{f"{entity}Features": list(names) for entity, names in self._defaults.items()},
         }
+
+    def warn_of_unknown_names(self, runner: QueryRunner) -> None:
+        """Pass on the warnings that a query with these labels, types and properties would get."""
+        names = {
+            option: [quoted_name(one) for one in given if isinstance(one, str) and one]
+            for option, given in self._options.items()
+            if given is not None
+        }
+        labels, types = ("|".join(names.pop(option, ())) for option in ("labels", "types"))
+        keys = ", ".join(f"n.{key}" for keys in names.values() for key in keys)
+        if labels or types or keys:
+            pattern = f"(n{labels and ':'}{labels})-[{types and ':'}{types}]->()"
+            text = f"EXPLAIN MATCH {pattern} RETURN [{keys}]"
+            with suppress(QueryError):  # the call itself says what is wrong
+                runner.run(text, {}, Options(True, timeout=self._timeout))._report(text, None)
 
     def read(self, runner: QueryRunner, level: bool | str, procedure: str, **more: Any) -> Pages:
         """Call a procedure, and again if its server is lost in the middle of the answer."""

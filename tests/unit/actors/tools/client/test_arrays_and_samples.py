@@ -90,6 +90,15 @@ def test_nothing_gives_empty_arrays(db):
     assert db.sampler(types="None", freeze=False).walks([1], 1, seed=1).tolist() == [[1, -1]]
 
 
+def test_a_misspelt_name_gets_a_warning(db, caplog):
+    db.subgraph("P", "R", features="name", edge_features="w")
+    assert "misspelled" not in caplog.text
+    db.subgraph(["P", "Ohter"], features={"nmae": ""})
+    db.sampler(types=["R", "no`such"]).close()
+    for words in ("label `Ohter`", "mean Other", "key `nmae`", "type `no`such`"):
+        assert words.replace("`", "") in caplog.text.replace("`", "")
+
+
 @pytest.mark.parametrize("length", [2, 64])
 @pytest.mark.parametrize(
     ("dtype", "stored"),
