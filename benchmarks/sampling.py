@@ -68,6 +68,7 @@ def load(db: rayft.Database, count: int) -> None:
     ends = {"start": ("Item", "a"), "end": ("Item", "b")}
     db.import_relationships(pa.table({"a": a, "b": b}), "LINK", append=True, **ends)
     db.query("CREATE (:Other)")  # so that the label does not stand for all nodes
+    db.query("MATCH (n:Item) WHERE n.id % 10 > 0 SET n:Most")
 
 
 def incoming(graph: rayft.Subgraph) -> Any:
@@ -127,9 +128,15 @@ def main() -> None:
                 partial(scipy_walks, matrix),
             ),
         }
+        most = db.subgraph("Most", "LINK")
+        within = (
+            partial(db.sampler("Most", "LINK").walks, steps=STEPS, direction="in"),
+            partial(scipy_walks, incoming(most)),
+        )
         for batch in arguments.batch:
-            for name, (ours, peer) in cases.items():
-                line = compare(ours, peer, graph.node_ids, batch, arguments.rounds)
+            for name, pair in {**cases, "walks within a label": within}.items():
+                ids = (most if pair is within else graph).node_ids
+                line = compare(*pair, ids, batch, arguments.rounds)
                 print(f"{name:21}{batch:6} nodes: {line}", flush=True)
 
 

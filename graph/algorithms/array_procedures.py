@@ -14,8 +14,9 @@ from typing import Any, Final
 
 import numpy as np
 
+from rayft.graph.algorithms.neighbours import Neighbours
 from rayft.graph.algorithms.projection import node_ids, project
-from rayft.graph.algorithms.sampling import ALL, Neighbours, random_walks, sample_neighbourhoods
+from rayft.graph.algorithms.sampling import ALL, random_walks, sample_neighbourhoods
 from rayft.graph.cypher.runtime.procedure import Call, Procedure, Procedures
 from rayft.graph.errors import CypherArgumentError
 from rayft.graph.storage.base.distinct import distinct

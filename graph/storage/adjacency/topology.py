@@ -41,7 +41,16 @@ class Topology:
     ``counts`` and ``loops`` are by the number of a type, and lack types that never had any.
     """
 
-    __slots__ = ("_matrices", "counts", "epoch", "incoming", "loop_count", "loops", "outgoing")
+    __slots__ = (
+        "__weakref__",
+        "_matrices",
+        "counts",
+        "epoch",
+        "incoming",
+        "loop_count",
+        "loops",
+        "outgoing",
+    )
 
     def __init__(self, epoch: Epoch) -> None:
         self.epoch = epoch

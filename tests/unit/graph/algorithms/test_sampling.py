@@ -9,9 +9,11 @@ import numpy as np
 import pytest
 from msgspec.structs import replace
 
-from rayft.graph.algorithms import sampling
-from rayft.graph.algorithms.sampling import Neighbours, random_walks, sample_neighbourhoods
+from rayft.graph.algorithms.neighbours import Neighbours
+from rayft.graph.algorithms.sampling import random_walks, sample_neighbourhoods
 from rayft.graph.errors import CypherArgumentError, LimitError
+from rayft.graph.privileges import privileges, restrictions_of
+from rayft.graph.restricted.view import restricted
 from tests.unit.graph.engine.engine_support import Graph
 
 UNLIMITED = SimpleNamespace(check=lambda: None, charge=lambda size: None, expect=lambda size: None)
@@ -56,10 +58,10 @@ def test_both_ways_draw_the_same_from_what_is_there(graph, monkeypatch, labels, 
 
     for _ in range(60):  # the store makes its copies for readers that come again
         list(neighbours.pieces(everyone))
-    assert bool(neighbours.flat(everyone)) == bool(types or not (labels or direction == "both"))
+    assert neighbours.flat()
     nodes, edges, sources, targets, walks = first = draw(5)
-    monkeypatch.setattr(Neighbours, "flat", lambda self, nodes: None)
-    monkeypatch.setattr(sampling, "_PIECE_ROWS", 20)
+    monkeypatch.setattr(Neighbours, "flat", lambda self: None)
+    monkeypatch.setattr("rayft.graph.algorithms.neighbours._PIECE_ROWS", 20)
     assert draw(5) == first != draw(6)
 
     assert nodes[:4] == [7, 3, 99, 1] and len(set(nodes)) == len(nodes)
@@ -75,6 +77,29 @@ def test_both_ways_draw_the_same_from_what_is_there(graph, monkeypatch, labels, 
     assert reached == set(nodes) and [walk[0] for walk in walks] == everyone.tolist()
     for here, there in {(walk[i], walk[i + 1]) for walk in walks for i in range(4)}:
         assert there in (choices(here, *part).values() or [-1])
+
+
+def test_a_copy_serves_one_state_and_one_set_of_privileges():
+    graph = Graph("CREATE (a:A)-[:R]->(:A {i: 1}), (a)-[:R]->(:A:Secret), (a)-[:S]->(:A), (:B)")
+
+    def reached(**denied):
+        given = privileges("ALL") | privileges("TRAVERSE", **denied, denied=True)
+        root = restricted(graph.root.fork(), restrictions_of(given), writes=False)
+        neighbours = Neighbours(root, UNLIMITED, ("A",), None, "both")
+        walks = random_walks(neighbours, np.zeros(50, np.int64), 9, 1)
+        assert neighbours.flat()
+        return len(set(walks.ravel())) - 1
+
+    for change, counts in [
+        ("RETURN 1", [3, 2, 2]),
+        ("MATCH (n {i: 1}) SET n:Secret", [3, 1, 2]),
+        ("MATCH (n {i: 1}) REMOVE n:A", [2, 1, 1]),
+        ("MATCH (a)-[:S]->() CREATE (a)-[:R]->(:A)", [3, 2, 2]),
+        ("MATCH ()-[r:S]->() DELETE r", [2, 1, 2]),
+    ]:
+        graph.run(change)
+        hidden = [((), ()), (("Secret",), ()), ((), ("S",))]
+        assert [reached(labels=labels, types=types) for labels, types in hidden] == counts
 
 
 def test_all_subsets_and_steps_are_equally_likely():

@@ -108,6 +108,7 @@ def test_only_these_modules_look_behind_a_view():
         "delete",  # for the memory that a deletion takes
         "division",  # to name the state that other processes must have; it reads nothing of it
         "graph_schema",  # it takes the counters of chunks, and then applies the rules itself
+        "neighbours",  # for the state and the cost of a copy, which it reads through the view
         "prepared",  # for when to plan again
         "statement_writer",  # for the memory that a write takes
         "transaction",  # for changes of the schema, and for the fork that becomes the head

@@ -1,0 +1,150 @@
+"""The relationships that a sample or a walk may follow, as lists in the order of ``expand``.
+
+Flat lists let a draw read only the drawn places. The store's own serve if nothing is left out of
+them. Otherwise the nodes are expanded, until that has cost as much as a flat copy of what the
+reader may follow. Such a copy is made through the reader's own view. It serves only the same
+restrictions and the same state of the relationships and labels, and counts towards ``COPIES``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import pairwise
+from typing import Final
+from weakref import WeakKeyDictionary
+
+import numpy as np
+
+from rayft.graph.cypher.runtime.budget import Budget
+from rayft.graph.restricted.view import rules_by_names, stored_root
+from rayft.graph.storage.adjacency import FlatLists, Topology
+from rayft.graph.storage.adjacency.flat import FlatCopy
+from rayft.graph.storage.adjacency.runs import narrowed
+from rayft.graph.storage.base.copies import COPIES
+from rayft.graph.storage.reading.interface import GraphReads
+from rayft.graph.values.vector import BoolArray, IntArray
+
+__all__ = ["Neighbours"]
+
+# Relationships that are expanded at a time, unless one node has more.
+_PIECE_ROWS: Final = 262_144
+# An expansion has the fixed cost of so many relationships.
+_CALL_ROWS: Final = 2_000
+# So many selections are remembered for one state of the relationships.
+_SELECTIONS_MAX: Final = 16
+
+
+@dataclass(slots=True)
+class _Account:
+    """A selection's flat copy, and the relationships that were expanded for want of it."""
+
+    copy: FlatCopy | None = None
+    debt: int = 0
+    # It stays set if a limit stops the copying, so that no further call fails for that reason.
+    is_copying: bool = False
+
+
+# Threads replace an inner dictionary, and never change one.
+_accounts: WeakKeyDictionary[Topology, dict[Hashable, _Account]] = WeakKeyDictionary()
+
+
+@dataclass(frozen=True)
+class Neighbours:
+    """The relationships that one call may follow. None stands for all labels or types."""
+
+    root: GraphReads
+    budget: Budget
+    labels: tuple[str, ...] | None
+    types: tuple[str, ...] | None
+    direction: str
+
+    def includes(self, nodes: IntArray) -> BoolArray:
+        """Whether each node is visible and has one of the labels."""
+        if self.labels is None:
+            return self.root.nodes_alive(nodes)
+        found = np.zeros(len(nodes), np.bool_)
+        for label in self.labels:
+            self.budget.check()
+            found |= self.root.has_label(nodes, label)
+        return found
+
+    def flat(self) -> FlatLists | None:
+        """The lists of all nodes by their ids, if they are at hand or worth making."""
+        root = self.root
+        sides = self.direction != "both" and root.flat_adjacency(self.direction, self.types)
+        if sides and (self.labels is None or root.node_count in map(root.label_count, self.labels)):
+            return sides[0]
+        if (account := self._account) is None:
+            return None
+        if account.debt >= self._copy_rows and not account.is_copying:
+            account.is_copying = True
+            account.copy = self._copied()
+            account.debt, account.is_copying = 0, False
+        return account.copy.lists if account.copy else None
+
+    def pieces(self, nodes: IntArray) -> Iterator[tuple[int, FlatLists, IntArray]]:
+        """Yield for consecutive rows of ``nodes``: the first row, lists, and their keys in them."""
+        self.budget.check()
+        if lists := self.flat():
+            yield 0, lists, nodes
+            return
+        for first, counts, edges, ends in self._expanded(nodes):
+            lists = FlatLists(-1, np.concatenate(([0], counts, [0])), edges, ends)
+            yield first, lists, np.arange(len(counts))
+
+    def _expanded(self, nodes: IntArray) -> Iterator[tuple[int, IntArray, IntArray, IntArray]]:
+        """Yield pieces: the first row, the degrees, the relationships and the neighbours."""
+        totals = self.root.degree_bounds(nodes, self.direction, self.types).cumsum()
+        if self._account is not None:
+            self._account.debt += _CALL_ROWS + int(totals[-1])
+        cuts = np.flatnonzero(np.diff(totals // _PIECE_ROWS)) + 1
+        for start, stop in pairwise([0, *cuts.tolist(), len(nodes)]):
+            self.budget.check()
+            rows, edges, ends = self.root.expand(nodes[start:stop], self.direction, self.types)
+            self.budget.expect(3 * rows.nbytes)
+            if self.labels is not None and not (kept := self.includes(ends)).all():
+                rows, edges, ends = rows[kept], edges[kept], ends[kept]
+            yield start, np.diff(rows.searchsorted(np.arange(stop - start + 1))), edges, ends
+
+    @cached_property
+    def _account(self) -> _Account | None:
+        """None if the root may change in place, or shows a user that user's own writes."""
+        root, whole = self.root, stored_root(self.root)
+        epochs = whole.topology.epoch, whole.table.epoch, whole.labels_members.epoch
+        if whole.epoch in epochs or (root.restrictions is not None and not rules_by_names(root)):
+            return None
+        # Numbers, unlike the names that a client sends, are few and small.
+        labels = self.labels and frozenset(map(root.label_id, self.labels))
+        types = self.types and tuple(dict.fromkeys(map(root.type_id, self.types)))
+        key = epochs, root.restrictions, labels, types, self.direction
+        known = _accounts.get(whole.topology, {})
+        if key not in known:
+            known = dict([*[*known.items()][1 - _SELECTIONS_MAX :], (key, _Account())])
+            _accounts[whole.topology] = known
+        return known[key]
+
+    @cached_property
+    def _copy_rows(self) -> int:
+        """At most so many nodes and relationships are read for a copy."""
+        whole, types = stored_root(self.root), self.types
+        count = whole.relationship_count if types is None else sum(map(whole.type_count, types))
+        return whole.next_node_id + count * (2 if self.direction == "both" else 1)
+
+    def _copied(self) -> FlatCopy | None:
+        id_stop = self.root.next_node_id
+        size_bytes = 8 * self._copy_rows + id_stop
+        if not COPIES.has_room(size_bytes, size_bytes):
+            return None
+        counts = np.zeros(id_stop + 2, np.int64)
+        relationships, neighbours = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
+        for start in range(0, id_stop, _PIECE_ROWS):
+            nodes = np.arange(start, min(start + _PIECE_ROWS, id_stop))
+            nodes = nodes[self.includes(nodes)]
+            for first, degrees, edges, ends in self._expanded(nodes) if len(nodes) else ():
+                counts[nodes[first : first + len(degrees)] + 1] = degrees
+                relationships.append(narrowed(edges))
+                neighbours.append(narrowed(ends))
+        columns = np.concatenate(relationships), np.concatenate(neighbours)
+        return FlatCopy(FlatLists(-1, counts, *columns))
