@@ -28,9 +28,9 @@ def frame(message: bytes) -> bytes:
     size = len(message)
     if size <= CHUNK_BYTES_MAX:
         return size.to_bytes(2, "big") + message + _END
-    parts: list[bytes] = []
+    parts: list[bytes | memoryview] = []
     for start in range(0, size, CHUNK_BYTES_MAX):
-        chunk = message[start : start + CHUNK_BYTES_MAX]
+        chunk = memoryview(message)[start : start + CHUNK_BYTES_MAX]
         parts.append(len(chunk).to_bytes(2, "big"))
         parts.append(chunk)
     parts.append(_END)

@@ -70,7 +70,7 @@ def encode_records(columns: Sequence[Sequence[Any]], count: int, dialect: Dialec
     try:
         parts = [heads[len(body)] + body for body in bodies]
     except IndexError:  # some are long
-        parts = [frame(head + body)[: -len(_END)] for body in bodies]
+        return b"".join([frame(head + body) for body in bodies])
     parts.append(b"")
     return _END.join(parts)
 
