@@ -6,12 +6,15 @@ servers and outlives each of them, and it may last longer than a query.
 
 from __future__ import annotations
 
+import warnings
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Any, Literal
 
 import numpy as np
 
+from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.arrays.selection import Pages, Selection, joined_ids
 from rayft.actors.tools.client.errors import QueryError
 from rayft.actors.tools.data_frames.subgraphs import Subgraph, id_array
@@ -25,6 +28,7 @@ if TYPE_CHECKING:
 __all__ = ["Sampler"]
 
 Direction = Literal["in", "out", "both"]
+_ANY_CHANGE = "CALL rayft.branch.diff() YIELD change RETURN change LIMIT 1"
 
 
 class Sampler:
@@ -33,6 +37,7 @@ class Sampler:
     Threads may share it, and it can be passed to Ray's tasks and actors. The same arguments and
     ``seed`` give the same result on every server. A call whose server is lost is made again.
     ``database`` is a handle to the sampled state, for queries such as that for the training set.
+    Do not write through it: that changes the samples, and closing a frozen sampler discards it.
     The end of a ``with`` or ``async with`` block closes the sampler.
     """
 
@@ -140,11 +145,23 @@ class Sampler:
                 error.add_note("The sampler was closed, or its time (expires_in) is over.")
             raise
 
+    def _warn_of_writes(self) -> None:
+        """Warn before the branch is dropped, so that a filter which raises keeps what it has."""
+        with suppress(RayftError):  # it may have expired
+            if self.database.query(_ANY_CHANGE, read=True).all():
+                warnings.warn(
+                    "What was written through sampler.database is discarded with the sampler. To "
+                    "keep results, write them through the handle that has made the sampler.",
+                    stacklevel=3,
+                )
+
     def __enter__(self) -> Sampler:
         return self
 
     def __exit__(self, kind: Any, error: Any, trace: Any) -> None:
         if self._branch is not None:
+            if error is None:
+                self._warn_of_writes()
             self._branch.__exit__(kind, error, trace)
             self._branch = None
 

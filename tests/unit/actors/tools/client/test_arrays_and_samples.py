@@ -195,6 +195,15 @@ def test_one_state_on_all_servers_despite_writes_and_a_failover():
                 drawn(sampler)
 
 
+def test_writes_to_the_sampled_state_are_not_discarded_silently(db):
+    with pytest.warns(UserWarning, match="discarded") as warned:
+        db.sampler().close()
+        with db.sampler() as sampler:
+            sampler.database.query("MATCH (n:P) SET n.predicted = 1")
+    assert sum("discarded" in str(one.message) for one in warned) == 1
+    assert not db.query("SHOW BRANCHES").all()
+
+
 def test_an_answer_that_breaks_off_is_asked_for_again(db, monkeypatch):
     def broken(result):
         monkeypatch.undo()
