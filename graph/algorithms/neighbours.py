@@ -117,7 +117,7 @@ class Neighbours:
             return None
         # Numbers, unlike the names that a client sends, are few and small.
         labels = self.labels and frozenset(map(root.label_id, self.labels))
-        types = self.types and tuple(dict.fromkeys(map(root.type_id, self.types)))
+        types = self.types and frozenset(map(root.type_id, self.types))
         key = epochs, root.restrictions, labels, types, self.direction
         known = _accounts.get(whole.topology, {})
         if key not in known:
