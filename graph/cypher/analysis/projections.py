@@ -18,6 +18,7 @@ from rayft.graph.cypher.analysis.kinds import is_one_of
 from rayft.graph.cypher.analysis.patterns import PatternAnalysis, names_in
 from rayft.graph.cypher.syntax import Expression, Literal, ProjectionItem, Property, Variable
 from rayft.graph.cypher.syntax.trees import children, is_aggregate
+from rayft.graph.cypher.syntax.variables import free_variables
 from rayft.graph.errors import CypherSemanticError
 
 __all__ = ["ProjectionAnalysis"]
@@ -283,7 +284,8 @@ def _names_used(expression: Expression, scope: Scope) -> Iterable[tuple[str, int
             if name in scope:
                 yield name, position
     if isinstance(expression, _SUBQUERIES):
-        yield from _names_within(expression.query, scope)
+        free = free_variables(expression)
+        yield from (each for each in _names_within(expression.query, scope) if each[0] in free)
 
 
 def _names_within(query: syntax.Query, scope: Scope) -> Iterable[tuple[str, int]]:

@@ -42,6 +42,7 @@ from rayft.graph.cypher.syntax import (
 )
 from rayft.graph.cypher.syntax.trees import PATTERNS, bound_variables
 from rayft.graph.cypher.syntax.variables import (
+    descendants,
     free_variables,
     has_pattern,
     nodes_below,
@@ -307,12 +308,11 @@ def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
     """
     found: list[Expression] = [Variable(name)]
     body = rename_variables(node.body, {node.variable: name})
-    bound = _bound_within(body) | {node.accumulator}
 
     def move(part: Any) -> Any:
-        if not isinstance(part, PATTERNS):
+        if not isinstance(part, PATTERNS) and not _binds_for_pattern(part):
             return Index(pair, Literal(0)) if part == found[0] else None
-        if free_variables(part) & bound:
+        if node.accumulator in free_variables(part):
             raise CypherSyntaxError(
                 f"A pattern or subquery in reduce() can use {node.variable}, but not"
                 f" {node.accumulator}: compute it before, for each element of the list."
@@ -325,16 +325,11 @@ def _without_patterns(node: Reduce, name: str, pair: Variable) -> Reduce:
     return Reduce(node.accumulator, node.initial, pair.name, listed, body)
 
 
-def _bound_within(node: Any) -> frozenset[str]:
-    """The variables of comprehensions and the like, but for those inside patterns."""
-    found: set[str] = set()
-    stack = [node]
-    while stack:
-        current = stack.pop()
-        if not isinstance(current, PATTERNS):
-            found |= set(bound_variables(current)) if isinstance(current, Expression) else set()
-            stack.extend(nodes_below(current))
-    return frozenset(found)
+def _binds_for_pattern(node: Any) -> bool:
+    """Whether a node is a comprehension or the like, and a pattern in it names its variable."""
+    own = bound_variables(node)
+    inside = [part for part in descendants(node) if isinstance(part, PATTERNS)] if own else []
+    return not free_variables(tuple(inside)).isdisjoint(own)
 
 
 def is_plain(expression: Any, scope: Scope) -> bool:

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.relations import Relation
 from rayft.graph.cypher.planner.context import PLAIN, PlannerContext, Scope, Statistics, is_plain
+from rayft.graph.cypher.planner.logical.names import mentioned
 from rayft.graph.cypher.planner.logical.normal_form import normal_form
 from rayft.graph.cypher.planner.matching.matches import apart_from_rows, together
 from rayft.graph.cypher.planner.matching.patterns import plan_matches, plan_pattern
@@ -51,7 +52,7 @@ from rayft.graph.cypher.syntax import (
     With,
 )
 from rayft.graph.cypher.syntax.trees import conjuncts
-from rayft.graph.cypher.syntax.variables import all_of
+from rayft.graph.cypher.syntax.variables import all_of, takes_all
 from rayft.graph.values.vector import Kind
 
 __all__ = ["PlannedQuery", "plan_clauses", "plan_query"]
@@ -87,7 +88,9 @@ def _context(statistics: Statistics, procedures: Procedures) -> PlannerContext:
     def subquery(
         context: PlannerContext, inner: Query, scope: Scope
     ) -> tuple[p.Plan, tuple[str, ...]]:
-        planned = _plan_parts(context, inner, procedures, scope)
+        read, has_star = mentioned(inner), takes_all(inner)
+        seen = [n for n in scope if n in read or (has_star and not n.startswith(p.HIDDEN))]
+        planned = _plan_parts(context, inner, procedures, {name: scope[name] for name in seen})
         return planned.plan, planned.fields
 
     return PlannerContext(statistics, plan_pattern, subquery)
@@ -208,10 +211,6 @@ class _SinglePlanner:
             self.scope = {**{name: self.imported[name] for name in dropped}, **self.scope}
 
     def _return(self, clause: Return) -> None:
-        # ``RETURN *`` of a subquery means what is its own; EXISTS may have nothing of its own.
-        own = {name: kind for name, kind in self.scope.items() if name not in self.imported}
-        if clause.projection.star and own:
-            self.scope = own
         self.tree, self.scope = plan_projection(
             self.context,
             self.tree,

@@ -8,10 +8,11 @@ one. An expression in ORDER BY that equals a projected expression means its colu
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, fields, replace
 from typing import Any
 
+from rayft.graph.cypher.algebra.relations import groups
 from rayft.graph.cypher.plan import (
     AggregateItem,
     Aggregation,
@@ -35,29 +36,11 @@ from rayft.graph.cypher.syntax import (
     trees,
 )
 from rayft.graph.cypher.syntax.trees import PATTERNS, conjuncts
-from rayft.graph.cypher.syntax.variables import free_variables, rename_variables, rewrite
+from rayft.graph.cypher.syntax.variables import Names, free_variables, rewrite
 
 __all__ = ["plan_projection"]
 
 Items = list[tuple[str, Expression]]
-
-
-def is_aggregate(node: object) -> bool:
-    return isinstance(node, Expression) and trees.is_aggregate(node)
-
-
-def has_aggregate(node: Expression) -> bool:
-    found = False
-
-    def visit(current: object) -> object:
-        nonlocal found
-        if isinstance(current, Query):
-            return current  # a subquery's aggregates are its own
-        found = found or is_aggregate(current)
-        return current if found else None
-
-    rewrite(node, visit)
-    return found
 
 
 @dataclass
@@ -66,11 +49,15 @@ class _Clause:
 
     context: PlannerContext
     plan: Plan
-    scope: Scope  # of the clauses before
+    scope: Scope  # of the plan so far
     items: Items
     order: list[tuple[Expression, bool]]
     where: Expression | None
     result: Scope
+
+    def read_later(self) -> Names:
+        """The variables that ORDER BY and WHERE read."""
+        return free_variables((*[e for e, _ in self.order], self.where))
 
 
 def plan_projection(
@@ -89,24 +76,18 @@ def plan_projection(
     ``writes``: a write clause came before. ``imported``: variables from around a subquery, which
     ORDER BY and WHERE see whatever is projected.
     """
-    items = _items(projection, scope, ("@", " ") if last else ("@",))
+    # ``RETURN *`` of a subquery means what is its own; EXISTS may have nothing of its own.
+    own = scope.keys() - imported.keys() if last else None
+    items = _items(projection, own or scope, ("@", " ") if last else ("@",))
     names = [name for name, _ in items]
     order = [
-        (_with_columns(item.expression, items, scope), item.descending)
-        for item in projection.order_by
+        (_with_columns(item.expression, items), item.descending) for item in projection.order_by
     ]
     clause = _Clause(context, plan, scope, items, order, where, _result_scope(items, scope))
     if where is not None:
-        clause.where = _with_columns(where, items, scope)
-    aggregates = any(has_aggregate(e) for _, e in items) or any(
-        has_aggregate(item.expression) for item in projection.order_by
-    )
-    if aggregates:
-        visible = _aggregate(clause, imported)
-    elif projection.distinct:
-        visible = _project(clause)
-    else:
-        visible = _extend(clause)
+        clause.where = _with_columns(where, items)
+    aggregates = groups(projection)
+    visible = _aggregate(clause, imported) if aggregates else _project(clause, projection.distinct)
     if projection.distinct:
         rows = max(clause.plan.rows * 0.5, 1.0)
         clause.plan = Distinct(clause.plan, tuple(names), rows=rows)
@@ -114,6 +95,7 @@ def plan_projection(
     if aggregates or projection.distinct:  # a hub no longer has more rows than any other node
         context.reached = {n: way for n, way in context.reached.items() if n not in names}
     visible |= _recall(clause, visible, imported)
+    clause.scope = {n: kind for n, kind in (scope | clause.result).items() if n in visible}
     _sort(clause, visible)
     _limit(clause, projection, writes=writes)
     _where(clause)
@@ -123,7 +105,7 @@ def plan_projection(
     return clause.plan, clause.result
 
 
-def _items(projection: Projection, scope: Scope, hidden: tuple[str, ...]) -> Items:
+def _items(projection: Projection, scope: Iterable[str], hidden: tuple[str, ...]) -> Items:
     """The items of a projection. ``*`` leaves out the names that begin with a ``hidden`` prefix."""
     items: Items = []
     if projection.star:
@@ -144,14 +126,21 @@ def _result_scope(items: Items, scope: Scope) -> Scope:
     return result
 
 
-def _with_columns(expression: Expression, items: Items, scope: Scope) -> Expression:
+def _with_columns(expression: Expression, items: Items) -> Expression:
     """``expression`` with every projected expression in it replaced by its column."""
     columns = {e: name for name, e in items if not isinstance(e, Variable)}
     # A variable that is projected under another name, unless the name is still what it was.
     names = {name for name, _ in items}
     columns |= {e: name for name, e in items if isinstance(e, Variable) and e.name not in names}
+    # After ``b AS a, a.k AS k``, the part ``a.k`` of an expression reads the new a, as in Neo4j.
+    moved = {name for name, e in items if isinstance(e, Variable) and e.name != name}
+    if moved and expression not in columns:
+        stale = [e for e in columns if moved & free_variables(e) and not trees.aggregates(e)]
+        columns = {e: name for e, name in columns.items() if e not in stale}
 
     def visit(node: object) -> object:
+        if isinstance(node, Query):  # a subquery has its own aggregates and variables
+            return node
         if isinstance(node, Expression):
             name = columns.get(node)
             return None if name is None else Variable(name)
@@ -182,75 +171,51 @@ def _rewritten_in_scope(
     return replaced
 
 
-# --------------------------------------------------------------------------- the three forms
+# ----------------------------------------------------------------------------- the two forms
 
 
-def _extend(clause: _Clause) -> set[str]:
-    """Plain projection. Older variables stay while ORDER BY or WHERE need them."""
+def _project(clause: _Clause, distinct: bool) -> set[str]:
+    """Projection. Without DISTINCT, older variables stay while ORDER BY or WHERE need them."""
     clause.plan, expressions = clause.context.lift_all(
         clause.plan, [e for _, e in clause.items], clause.scope
     )
-    names = [name for name, _ in clause.items]
-    items = tuple(zip(names, expressions, strict=True))
-    needed: set[str] = set()
-    for expression in [e for e, _ in clause.order] + [clause.where]:
-        needed |= free_variables(expression)
-    older = (needed & set(clause.scope)) - set(names)
-    kept = tuple((name, Variable(name)) for name in sorted(older))
-    clause.plan = Project(clause.plan, items + kept, rows=clause.plan.rows)
-    clause.result = _result_scope(list(zip(names, expressions, strict=True)), clause.scope)
-    return set(names) | older
-
-
-def _project(clause: _Clause) -> set[str]:
-    clause.plan, expressions = clause.context.lift_all(
-        clause.plan, [e for _, e in clause.items], clause.scope
-    )
-    names = [name for name, _ in clause.items]
-    items = tuple(zip(names, expressions, strict=True))
-    clause.plan = Project(clause.plan, items, rows=clause.plan.rows)
-    return set(names)
+    items = [*zip(clause.result, expressions, strict=True)]
+    if not distinct:
+        clause.result = _result_scope(items, clause.scope)
+        older = (clause.read_later() & clause.scope.keys()) - clause.result.keys()
+        items += [(name, Variable(name)) for name in sorted(older)]
+    clause.plan = Project(clause.plan, tuple(items), rows=clause.plan.rows)
+    return {name for name, _ in items}
 
 
 def _aggregate(clause: _Clause, imported: Scope) -> set[str]:
     """Aggregation: group by the items without aggregates, then compute the others on top."""
-    keys: Items = [(name, e) for name, e in clause.items if not has_aggregate(e)]
-    collected: dict[Expression, str] = {}
-    outputs: Items = []
-    key_columns = {e: name for name, e in keys}
-    renamed = {e.name: name for name, e in keys if isinstance(e, Variable) and e.name != name}
+    keys: Items = [(name, e) for name, e in clause.items if not trees.aggregates(e)]
+    results = {e: name for name, e in clause.items if trees.is_aggregate(e)}
+    if len(keys) + len(results) == len(clause.items):
+        clause.plan = _aggregation(clause, keys, results)
+        return set(clause.result)
+    # The items speak of the variables from before, so the new names come only with the last step.
+    fresh, results = clause.context.fresh, {}
+    held = {name: e if isinstance(e, Variable) else Variable(fresh("k")) for name, e in keys}
+    columns = {e: held[name] for name, e in keys}
 
     def visit(node: object) -> object:
-        if isinstance(node, PATTERNS):  # it is lifted on top of the aggregation
-            return rename_variables(node, renamed)
-        if is_aggregate(node):
-            assert isinstance(node, Expression)
-            if node not in collected:
-                collected[node] = clause.context.fresh("a")
-            return Variable(collected[node])
-        if isinstance(node, Expression) and node in key_columns:
-            return Variable(key_columns[node])
-        return None
+        if not isinstance(node, Expression):
+            return None
+        if trees.is_aggregate(node):
+            return Variable(results.setdefault(node, fresh("a")))
+        return columns.get(node, node if isinstance(node, PATTERNS) else None)
 
-    for name, expression in clause.items:
-        if has_aggregate(expression):
-            outputs.append((name, _rewritten_in_scope(expression, visit)))
-    clause.order = [(_rewritten_in_scope(e, visit), descending) for e, descending in clause.order]
+    values = [held.get(name) or _rewritten_in_scope(e, visit) for name, e in clause.items]
     # What a subquery imports and uses beside an aggregate is a key, too: no rows, no result.
-    constants = free_variables(tuple(e for _, e in outputs)) & (imported.keys() - dict(keys).keys())
-    keys += [(name, Variable(name)) for name in sorted(constants)]
-    clause.plan = _aggregation(clause, keys, collected)
-    after = _result_scope(keys, clause.scope)
-    for number, (name, expression) in enumerate(outputs):
-        clause.plan, lifted = clause.context.lift(clause.plan, expression, after)
-        outputs[number] = (name, lifted)
-    columns = {name for name, _ in keys} | set(collected.values())
-    direct = {e.name for _, e in outputs if isinstance(e, Variable)}
-    if len(outputs) == len(direct) and direct <= set(collected.values()):
-        clause.plan = _renamed(clause.plan, outputs)
-        return (columns - direct) | {name for name, _ in outputs}
-    clause.plan = Extend(clause.plan, tuple(outputs), rows=clause.plan.rows)
-    return columns | {name for name, _ in outputs}
+    constants = {n: Variable(n) for n in sorted(free_variables(tuple(values)) & imported.keys())}
+    keys = [*({held[name].name: e for name, e in keys} | constants).items()]
+    plan, values = clause.context.lift_all(
+        _aggregation(clause, keys, results), values, _result_scope(keys, clause.scope)
+    )
+    clause.plan = Project(plan, tuple(zip(clause.result, values, strict=True)), rows=plan.rows)
+    return set(clause.result)
 
 
 def _aggregation(clause: _Clause, keys: Items, collected: dict[Expression, str]) -> Plan:
@@ -268,26 +233,12 @@ def _aggregation(clause: _Clause, keys: Items, collected: dict[Expression, str])
     return Aggregation(plan, tuple(keys), tuple(aggregates), rows=rows)
 
 
-def _renamed(plan: Plan, outputs: Items) -> Plan:
-    """Give the aggregates their final names at once where each is an output as it is."""
-    assert isinstance(plan, Aggregation)
-    final = {e.name: name for name, e in outputs if isinstance(e, Variable)}
-    aggregates = tuple(
-        AggregateItem(final.get(a.name, a.name), a.function, a.arguments, a.distinct)
-        for a in plan.aggregates
-    )
-    return Aggregation(plan.input, plan.keys, aggregates, rows=plan.rows)
-
-
 # --------------------------------------------------------------------------- what follows
 
 
 def _recall(clause: _Clause, visible: set[str], imported: Scope) -> set[str]:
     """Bring back variables from around a subquery that ORDER BY or WHERE ask for."""
-    needed: set[str] = set()
-    for expression in [e for e, _ in clause.order] + [clause.where]:
-        needed |= free_variables(expression)
-    names = (needed & set(imported)) - visible
+    names = (imported.keys() & clause.read_later()) - visible
     if names:
         clause.plan = Recall(clause.plan, tuple(sorted(names)), rows=clause.plan.rows)
     return names
@@ -296,14 +247,13 @@ def _recall(clause: _Clause, visible: set[str], imported: Scope) -> set[str]:
 def _sort(clause: _Clause, visible: set[str]) -> None:
     if not clause.order:
         return
-    scope: Scope = {**clause.scope, **clause.result}
     columns: list[tuple[str, bool]] = []
     added: Items = []
     for expression, descending in clause.order:
         if isinstance(expression, Variable) and expression.name in visible:
             columns.append((expression.name, descending))
             continue
-        clause.plan, lifted = clause.context.lift(clause.plan, expression, scope)
+        clause.plan, lifted = clause.context.lift(clause.plan, expression, clause.scope)
         name = clause.context.fresh("s")
         added.append((name, lifted))
         columns.append((name, descending))
@@ -320,7 +270,6 @@ def _limit(clause: _Clause, projection: Projection, *, writes: bool) -> None:
 
 
 def _where(clause: _Clause) -> None:
-    scope: Scope = {**clause.scope, **clause.result}
     for predicate in conjuncts(clause.where):
-        clause.plan, lifted = clause.context.lift(clause.plan, predicate, scope)
+        clause.plan, lifted = clause.context.lift(clause.plan, predicate, clause.scope)
         clause.plan = Filter(clause.plan, lifted, rows=max(clause.plan.rows * 0.3, 1.0))

@@ -14,6 +14,7 @@ from rayft.graph.cypher.syntax import (
     ListComprehension,
     NodePattern,
     Projection,
+    ProjectionItem,
     Quantifier,
     Reduce,
     RelationshipPattern,
@@ -175,6 +176,9 @@ def rename_variables(node: Any, names: Mapping[str, str]) -> Any:
             part = "value" if isinstance(current, SetProperties) else "dynamic"
             changed = {part: rename_variables(getattr(current, part), names)}
             return replace(current, variable=names[current.variable], **changed)
+        if isinstance(current, ProjectionItem) and current.name in names:
+            value = rename_variables(current.expression, names)
+            return replace(current, expression=value, name=names[current.name])
         if isinstance(current, Lambda):
             inner = {k: v for k, v in names.items() if k not in current.variables}
             return replace(current, body=rename_variables(current.body, inner))

@@ -85,6 +85,19 @@ def test_a_memo_of_any_size_gives_the_same_rows(monkeypatch, room_bytes):
         "MATCH (a:A) WITH DISTINCT a.k AS k WHERE any(a IN [a.k] WHERE a = 1) RETURN k",
         "MATCH (a:A {k: 2}), (b:B {k: 1}) WITH a.k AS k, [a IN collect(b) | a.k] AS l RETURN l[0]",
         "MATCH (a:A {k: 1}) WITH a.k AS k, [x IN collect(a) | a.k] AS l RETURN l[0]",
+        "UNWIND [1, 2] AS x WITH x, -x AS y WITH x AS y, y AS z, count(*) AS n ORDER BY y LIMIT 1"
+        " RETURN y",
+        "WITH {k: 1} AS a, {k: 2} AS b WITH b AS a, a.k AS k WHERE a.k = 2 RETURN k",
+        "MATCH (a:A {k: 1}) WITH a, a.k AS b, count(*) * COUNT { (a)-->(b) } AS n RETURN n",
+        "MATCH (a:A {k: 1}) CALL (a) { WITH 0 AS z RETURN *, COUNT { (a)-->() } AS n } RETURN n",
+        "WITH count(*) AS n WHERE EXISTS { MATCH (a) WITH count(*) AS m WHERE m > 1 RETURN m }"
+        " RETURN n",
+        "MATCH (a:A {k: 1})-->() WITH a, count(*) AS n"
+        " WHERE EXISTS { MATCH (a)-->(b) WITH b SKIP 0 RETURN b } RETURN n",
+        "MATCH (a:A {k: 1}) WITH DISTINCT a.k AS k WHERE EXISTS { RETURN [a IN [k] | a] } RETURN k",
+        "MATCH (a:A {k: 1}) RETURN reduce(n = 0, x IN [a] | n + size([y IN [x] WHERE (y)-->()]))",
+        "MATCH (a:A {k: 1})"
+        " RETURN [x IN [a] | COUNT { CALL { WITH x MATCH (x)-->(b) RETURN b } RETURN b }][0]",
     ],
 )
 def test_a_name_keeps_its_meaning_beside_an_equal_one(graph, text):
