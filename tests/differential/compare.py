@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, replace
+from itertools import islice, repeat
 from math import inf
 from random import Random
 from typing import Any
@@ -48,7 +49,7 @@ from rayft.graph.storage.write_set_codec import decode, encode
 from rayft.graph.values import Node, Path, Relationship
 from tests.differential.divided import PARALLEL, ShuffledWorkers
 from tests.differential.ordered import SORTED, ordered_read
-from tests.differential.pipelines import pipeline
+from tests.differential.pipelines import RANK, pipeline, with_few_names
 from tests.differential.queries import Maker
 from tests.differential.shapes import shaped
 
@@ -78,6 +79,7 @@ _INDEXES = (
 _QUERIES_OF_A_GRAPH = 8
 _SHAPED_QUERIES = 2
 _ORDERED_QUERIES = 6
+_PIPELINE_LENGTH_MAX = 500  # longer statements may have millions of rows
 
 
 class Difference(AssertionError):
@@ -303,15 +305,22 @@ def check_pipelines(seed: int) -> None:
     random = Random(seed)
     root, ids = random_graph(random, sparse=True)
     rewritten = Way(
-        "memoized", memoized=True, counted=seed % 2 > 0, chunk_rows=random.choice((16, 2048))
+        "rewritten",
+        memoized=seed % 4 < 3,
+        counted=seed % 2 > 0,
+        generated=seed % 3 == 0,
+        chunk_rows=random.choice((16, 2048)),
     )
-    for text in (pipeline(random) for _ in range(_QUERIES_OF_A_GRAPH)):
-        answers = []
-        for way in (_PLAIN, rewritten):
-            with _engine_of(way, seed) as engine:
-                answers.append(_answer(engine, root, ids, text, way, 2, False))
-        if answers[0] != answers[1]:
-            raise Difference(f"seed {seed}:\n  {text}\n  {answers[0]}\n  rewritten: {answers[1]}")
+    texts = (text for text in map(pipeline, repeat(random)) if len(text) < _PIPELINE_LENGTH_MAX)
+    for text in islice(texts, _QUERIES_OF_A_GRAPH):
+        with _engine_of(_PLAIN, seed) as engine:
+            wanted = _run(engine, root, ids, text, _PLAIN, 2)[1]
+        text = with_few_names(text)
+        with _engine_of(rewritten, seed) as engine:
+            rows = _run(engine, root, ids, text, rewritten, 2)[1]
+        ranks = [row[0] for row in rows if RANK in text]
+        if Counter(rows) != Counter(wanted) or ranks != sorted(ranks):
+            raise Difference(f"seed {seed}:\n  {text}\n  {wanted}\n  rewritten: {rows}")
 
 
 def _answer(
