@@ -10,6 +10,7 @@ import numpy as np
 
 from rayft.actors.tools.data_frames.extras import needed
 from rayft.actors.tools.data_frames.frame import FrameError
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.values import Node, Relationship
 from rayft.graph.values.feature_arrays import Array, feature_array
 
@@ -166,7 +167,7 @@ def subgraph_of(
     edges = {one.id: one for one in entities if isinstance(one, Relationship)}
     nodes = {one.id: one for one in entities if isinstance(one, Node)}
     ends = id_array([(one.start, one.end) for one in edges.values()]).reshape(-1, 2).T
-    node_ids, edge_ids = np.union1d(id_array(list(nodes)), ends), id_array(list(edges))
+    node_ids, edge_ids = distinct(np.append(id_array(list(nodes)), ends)), id_array(list(edges))
     return Subgraph(
         node_ids,
         edge_ids,

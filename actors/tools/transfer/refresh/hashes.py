@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import numpy as np
 
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.base.value_codec import encode_value
 from rayft.graph.storage.cells.temporal_cells import encoded_cells
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
@@ -72,7 +73,7 @@ class RowIndex:
         self._used = np.zeros(len(hashes), np.int64)  # of equal hashes, at the first of them
         # Equal rows are found in their own order, so that the oldest of them stay.
         repeats = np.flatnonzero(self._hashes[1:] == self._hashes[:-1])
-        tied = np.union1d(repeats, repeats + 1)
+        tied = distinct(np.append(repeats, repeats + 1))
         places = self._places[tied]
         self._places[tied] = places[np.lexsort((places, self._hashes[tied]))]
 

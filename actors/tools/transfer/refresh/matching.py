@@ -25,6 +25,7 @@ from rayft.actors.tools.transfer.refresh.stored import (
     read_pages,
 )
 from rayft.graph.errors import GraphError
+from rayft.graph.storage.base.distinct import distinct
 from rayft.graph.storage.write_set import CreateNodes, WriteSet
 from rayft.graph.values.vector import BoolArray, IntArray, Kind, Vector
 
@@ -81,7 +82,9 @@ class Matcher:
         cells, _ = self._read(ids[old], (), columns, ())
         _mark(rows, old, columns, _cells(rows, columns)[old] != cells)
         changes = self.changes[rows.names[0]]
-        changes.rows.append(_taken(rows, np.union1d(np.flatnonzero(found < 0), rows.changed)))
+        changes.rows.append(
+            _taken(rows, distinct(np.append(np.flatnonzero(found < 0), rows.changed)))
+        )
         changes.row_count += len(batch)
         self._ids.append(ids)
         self.row_count += len(batch)
