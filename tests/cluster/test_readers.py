@@ -5,9 +5,11 @@ from __future__ import annotations
 import os
 import signal
 import sys
+import tempfile
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import neo4j
@@ -28,6 +30,7 @@ def crash():
     os._exit(1)
 
 def wait_for(path):
+    open(f"{path}.{os.getpid()}", "w").close()
     while not os.path.exists(path):
         time.sleep(0.01)
     return os.getpid()
@@ -123,15 +126,25 @@ def test_a_read_in_a_reader_is_terminated(driver: neo4j.Driver) -> None:
 
 
 def test_a_managed_transaction_outlives_its_reader(cluster: Cluster, driver: neo4j.Driver) -> None:
-    killed, path = reader_of(driver), cluster.place.path / "go on"
-    with ThreadPoolExecutor(1) as pool:
-        running = pool.submit(rows, driver, "RETURN wait_for($path)", path=str(path))
-        try:
-            eventually(lambda: item(driver, "reader_queries"), "a reader runs the query")
-            os.kill(killed, signal.SIGKILL)
-        finally:
-            path.touch()
-        assert running.result(PATIENCE_SECONDS) == [[reader_of(driver)]] != [[killed]]
+    reader = reader_of(driver)
+
+    def answer_after_a_kill() -> list[Any] | None:
+        """None if the server has run the query, as it does while its reader is behind."""
+        path = Path(tempfile.mkdtemp(dir=cluster.place.path)) / "go on"
+        with ThreadPoolExecutor(1) as pool:
+            running = pool.submit(rows, driver, "RETURN wait_for($path)", path=str(path))
+            try:
+                (mark,) = eventually(lambda: list(path.parent.iterdir()), "the query runs")
+                if mark.suffix != f".{reader}":
+                    return None
+                eventually(lambda: item(driver, "reader_queries"), "the reader reports it")
+                os.kill(reader, signal.SIGKILL)
+            finally:
+                path.touch()
+            return running.result(PATIENCE_SECONDS)
+
+    answer = eventually(answer_after_a_kill, "a reader runs the query")
+    assert answer == [[reader_of(driver)]] != [[reader]]
 
 
 def test_a_function_that_ends_its_process_ends_no_server(
