@@ -35,7 +35,7 @@ from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
 from rayft.graph.cypher.statements.prepared import Prepared, Shape
-from rayft.graph.cypher.syntax import Mode, Query, ShowCommand
+from rayft.graph.cypher.syntax import Mode, ShowCommand
 from rayft.graph.cypher.syntax.commands import Command
 from rayft.graph.errors import CypherError, CypherSemanticError
 from rayft.graph.in_transactions import BatchedStatement, Step, pieces_of
@@ -132,7 +132,7 @@ class Engine:
         This only looks into the caches: it takes no lock, and parses and plans nothing.
         """
         found = self._texts.get(text)
-        if found is None or found.kind != "read" or not found.may_batch:
+        if found is None or found.kind != "read" or found.mode is not Mode.RUN:
             return None
         shape = found.shape
         plan = None if shape.analysed.calls or shape.analysed.functions else shape.planned(root)
@@ -194,10 +194,8 @@ class Engine:
             shape.unfold = self._unfold
         if analysed.in_transactions or shape.unfold is not None:
             shape.pieces = pieces_of(shape)
-        mode = statement.mode
         kind = "show" if show is not None else analysed.access.value
-        may_batch = isinstance(statement, Query) and show is None and mode is Mode.RUN
-        return Prepared(shape, kind, analysed.columns, mode, {}, may_batch, text=text)
+        return Prepared(shape, kind, analysed.columns, statement.mode, text=text)
 
     def _unfold(self, call: Sequence[Any], context: Context) -> tuple[Shape, Unfolded]:
         """The statement that a periodic call means; ``call`` is its name and its arguments."""

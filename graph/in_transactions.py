@@ -32,7 +32,6 @@ from rayft.graph.cypher.expressions.expressions import compile_expression
 from rayft.graph.cypher.operators.base import ONE_ROW, Execution, concat_chunks
 from rayft.graph.cypher.planner.statistics import statistics_of
 from rayft.graph.cypher.reports.remark_notifications import notifications_of
-from rayft.graph.cypher.rules.steps import one_step
 from rayft.graph.cypher.rules.transaction_pieces import Piece, cut, plan_pieces
 from rayft.graph.cypher.runtime.budget import (
     TERMINATED,
@@ -87,8 +86,7 @@ class PieceShape(Shape):
         planned = plan_pieces(self._pieces, statistics_of(root), self.procedures)[self._number]
         plan = planned.plan
         operator = compile_plan(plan, self.procedures, self.functions, planned.columns)
-        single = one_step(plan) and not self.analysed.uses_gds  # it may write in an aggregation
-        return PieceExecutable(plan, operator, planned.fields, False, single, nulls=planned.nulls)
+        return PieceExecutable(plan, operator, planned.fields, nulls=planned.nulls)
 
 
 def pieces_of(shape: Shape) -> tuple[PieceShape, ...]:
@@ -157,7 +155,7 @@ class BatchedStatement:
             Root.empty(), self._parameters, now, random, self._budget.check, self._budget
         )
         self._until_zero: str | None = None
-        self._prepared = replace(prepared, mode=Mode.RUN, may_batch=False, literals={})
+        self._prepared = replace(prepared, mode=Mode.RUN, literals={})
         self._pieces: tuple[PieceShape, ...] = prepared.shape.pieces  # type: ignore[assignment]
         self._chunk_rows = limits.chunk_rows
         self._restrictions = limits.restrictions

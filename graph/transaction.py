@@ -283,9 +283,9 @@ class Transaction:
         self, prepared: Prepared, parameters: Mapping[str, Any], may_wait: bool
     ) -> Result | None:
         shape, writes = prepared.shape, prepared.kind == "write"
-        if self.failed or not prepared.may_batch or shape.pieces or self.base.dangling:
+        if self.failed or prepared.mode is not Mode.RUN or shape.pieces or self.base.dangling:
             return None
-        if writes and (self.read_only or self._has_schema):
+        if prepared.kind != "read" and (not writes or self.read_only or self._has_schema):
             return None
         if prepared.literals:
             parameters = {**parameters, **prepared.literals}
@@ -412,15 +412,9 @@ class Transaction:
         self._own_root()
         assert self._allocator is not None, "a transaction that writes needs an allocator"
         execution = self._execution(prepared, parameters)
-        writer = StatementWriter(
-            self.root,
-            self._allocator,
-            execution.budget,
-            one_step=executable.one_step,
-            open=self._explicit,
-        )
+        writer = StatementWriter(self.root, self._allocator, execution.budget)
         if self._engine.code_generation is not NEVER and execution.profile is None:
-            writer.run_piece = run_piece if writer.may_write_in_parts else None
+            writer.run_piece = run_piece
         execution.writer = writer
         batches: list[Batch] = []
         for chunk in executable.operator.stream(execution):
@@ -433,7 +427,8 @@ class Transaction:
                 source = execution.context.deleted_relationships or self.root
                 check = execution.budget.check
                 batches.append(_materialised(chunk, executable.fields, source, check))
-        writer.finish()
+        if not self._explicit:
+            writer.root.check(writer.write_set)
         self._add(writer.write_set)
         if execution.budget.loan is not None:
             self._loans += ((len(self.write_set.steps), execution.budget.loan),)

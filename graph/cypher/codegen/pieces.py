@@ -56,7 +56,7 @@ def run_piece(write: RowByRow, execution: Execution, rows: Chunk) -> Chunk | Non
         except (NotGeneratedError, RecursionError):
             write.programs[kinds] = None
     program: _Program | None = write.programs[kinds]
-    if program is None or writer.allocator is None or writer.root.dangling:
+    if program is None or writer.root.dangling:
         return None
     columns = [vector.to_list() for vector in rows.columns.values()]
     parameters = {**context.parameters, _ROWS: zip(range(rows.length), *columns, strict=True)}

@@ -33,7 +33,6 @@ from rayft.graph.cypher.planner.statistics import (
 )
 from rayft.graph.cypher.rules import rewrite_plan
 from rayft.graph.cypher.rules.products import multiplies
-from rayft.graph.cypher.rules.steps import one_step
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedures
 from rayft.graph.cypher.statements.division import Division
@@ -60,8 +59,6 @@ class Executable:
     plan: Plan
     operator: Operator
     fields: tuple[str, ...]
-    # Whether it writes in at most one step and cannot fail after it (``rules/steps.py``).
-    one_step: bool
     # Whether it combines all rows of parts that have nothing in common (``remarks.py``).
     multiplies: bool = False
     # The same plan as a Python function, for small runs; None for a piece of a statement.
@@ -181,14 +178,13 @@ class Shape:
             self._counted = tuple(sorted(asked.union(self._counted)))
         operator = compile_plan(plan, self.procedures, self.functions)
         if self.analysed.uses_gds:  # it needs its own caller, and may write in an aggregation
-            return Executable(plan, operator, planned.fields, False, multiplies(plan))
+            return Executable(plan, operator, planned.fields, multiplies(plan))
         # A view counts by a scan, which a generated function could not interrupt.
         scans = root.restrictions is not None and CountStore in map(type, walk(plan))
         return Executable(
             plan,
             operator,
             planned.fields,
-            one_step(plan),
             multiplies(plan),
             None if scans else Generated(plan, planned.fields, self.procedures, self.functions),
             Division(plan, operator),
@@ -209,7 +205,6 @@ class Prepared:
     fields: tuple[str, ...]
     mode: Mode
     literals: Mapping[str, Any] = field(default_factory=dict)
-    may_batch: bool = False
     argument: Chunk = field(default_factory=lambda: ONE_ROW)
     held: bool = False
     text: str = ""
@@ -231,11 +226,6 @@ class Prepared:
         return analysed.only_gds_writes and all(
             procedures[name].only_catalog for name in analysed.calls if procedures[name].writes
         )
-
-    @property
-    def plan_key(self) -> Hashable:
-        """A key that is equal for statements that share a plan."""
-        return self.shape
 
     @property
     def query_type(self) -> str:

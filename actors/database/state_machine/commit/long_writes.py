@@ -367,7 +367,7 @@ def _is_large(database: Database) -> bool:
 
 def _plan_key(context: RequestContext) -> object:
     assert context.prepared is not None, "the dispatcher has prepared it"
-    return context.database.record.number, context.prepared.plan_key
+    return context.database.record.number, context.prepared.shape
 
 
 def _work(write_set: WriteSet) -> int:

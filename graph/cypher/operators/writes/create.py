@@ -84,9 +84,7 @@ class Blueprint:
 
     def build(self, chunk: Chunk, execution: Execution, step: WriteSet) -> Chunk:
         """Add what the rows create to ``step``; the chunk with columns of the new ids."""
-        writer = writer_of(execution)
-        allocator = writer.allocator
-        assert allocator is not None, "only reads run without an allocator"
+        allocator = writer_of(execution).allocator
         rows = chunk.length
         columns = dict(chunk.columns)
         if self.nodes:

@@ -203,8 +203,7 @@ class BatchMergeOperator(Operator):
             return None
         parts: list[Chunk] = []
         created: list[bool] = []
-        in_parts = writer_of(execution).may_write_in_parts
-        step = self._rows_at_once(execution, columns) if in_parts else sys.maxsize
+        step = self._rows_at_once(execution, columns)
         values = slices(Chunk(columns, chunk.length), step)
         for rows, wanted in zip(slices(chunk, step), values, strict=True):
             execution.budget.check()

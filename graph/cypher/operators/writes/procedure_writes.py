@@ -59,7 +59,6 @@ class Changes:
     @property
     def allocator(self) -> IdAllocator:
         """Gives the ids of what is new."""
-        assert self._writer.allocator is not None, "only reads run without an allocator"
         return self._writer.allocator
 
     def create_node(

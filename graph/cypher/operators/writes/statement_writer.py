@@ -55,8 +55,6 @@ class StatementWriter:
 
     __slots__ = (
         "_budget",
-        "_last",
-        "_open",
         "allocator",
         "applied",
         "counters",
@@ -65,23 +63,8 @@ class StatementWriter:
         "write_set",
     )
 
-    def __init__(
-        self,
-        root: Root,
-        allocator: IdAllocator | None,
-        budget: Budget,
-        *,
-        one_step: bool,
-        open: bool = False,
-    ) -> None:
-        """
-        Args:
-            one_step: the first step is the last thing that may fail.
-            open: the transaction goes on after the statement.
-        """
+    def __init__(self, root: Root, allocator: IdAllocator, budget: Budget) -> None:
         self._budget = budget
-        self._last = budget if one_step else None
-        self._open = open
         self.root = root
         self.allocator = allocator
         self.write_set = WriteSet()
@@ -90,29 +73,22 @@ class StatementWriter:
         # Where generated code may run: ``run_piece`` of ``codegen/pieces.py``.
         self.run_piece: Callable[..., Chunk | None] | None = None
 
-    @property
-    def may_write_in_parts(self) -> bool:
-        """Whether an operator may divide its write set into several steps."""
-        return self._last is None
-
     def new_step(self) -> WriteSet:
         """Make an empty write set that takes the values which this database may store."""
         return WriteSet(allows_nested=self._budget.nested_properties)
 
     def apply(self, step: WriteSet, counters: Counters | None = None) -> None:
-        """Apply one step to the root. Raises what ``Root.apply`` raises.
+        """Apply one step to the root, as ``partial``. Raises what ``Root.apply`` raises.
 
         ``counters`` are those of an overlay, which may have joined several changes into one.
         """
         if step.empty:
             return
-        assert self._last is None or self.write_set.empty, "the plan was to write in one step"
         self._budget.before_rows(step.rows)
         # Before it is applied: its values would stay in heaps that other roots share.
         self._budget.admit(growth_bytes(stored_root(self.root), step))
-        partial = self._open or self._last is None
         try:
-            counted = self.root.apply(step, partial=partial)
+            counted = self.root.apply(step, partial=True)
         except ConflictError as error:
             # Nobody else changes this root, so the transaction has deleted it itself.
             raise CypherArgumentError(
@@ -122,13 +98,6 @@ class StatementWriter:
         self.counters.add(counted if counters is None else counters)
         self.write_set.extend(step)
         self.applied += 1
-        if self._last is not None:
-            self._last.lift()
-
-    def finish(self) -> None:
-        """Run the deferred checks after the last step. Raises ``ConstraintError``."""
-        if self._last is None and not self._open:
-            self.root.check(self.write_set)
 
 
 def writer_of(execution: Execution) -> StatementWriter:

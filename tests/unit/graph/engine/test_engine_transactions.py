@@ -164,10 +164,10 @@ def test_fields_kinds_and_types() -> None:
 def test_texts_that_differ_in_literals_share_a_plan() -> None:
     engine = Engine()
     first, second = (engine.prepare(f"MATCH (n:A {{x: {i}}}) RETURN n") for i in (1, 2))
-    assert first.plan_key == second.plan_key
+    assert first.shape == second.shape
     assert first.literals != second.literals
     assert engine.prepare("MATCH (n:A {x: 1}) RETURN n") is first
-    assert engine.prepare("MATCH (n:B {x: 1}) RETURN n").plan_key != first.plan_key
+    assert engine.prepare("MATCH (n:B {x: 1}) RETURN n").shape != first.shape
 
 
 @pytest.mark.extended
