@@ -21,7 +21,7 @@ from collections import OrderedDict
 from collections.abc import Mapping, Sequence
 from dataclasses import fields, is_dataclass, replace
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from rayft.graph.cypher.analysis.analysis import analyse
 from rayft.graph.cypher.analysis.base import ProcedureSignature
@@ -31,7 +31,7 @@ from rayft.graph.cypher.functions.registry import arities
 from rayft.graph.cypher.parser.normalise import normalise
 from rayft.graph.cypher.parser.parser import parse
 from rayft.graph.cypher.plan import HIDDEN
-from rayft.graph.cypher.runtime.budget import Budget, QueryLimits
+from rayft.graph.cypher.runtime.budget import QueryLimits
 from rayft.graph.cypher.runtime.evaluation import Context
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
 from rayft.graph.cypher.statements.prepared import Prepared, Shape
@@ -47,10 +47,6 @@ from rayft.graph.result import Result
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 from rayft.graph.storage.store import Root
 from rayft.graph.transaction import Transaction
-from rayft.graph.values.temporal.values import Moment
-
-if TYPE_CHECKING:
-    from random import Random
 
 __all__ = [
     "KEPT_CHARS_MAX",
@@ -215,15 +211,10 @@ class Engine:
         command: ShowCommand,
         columns: tuple[str, ...],
         rows: Sequence[tuple[Any, ...]],
-        *,
-        now: Moment,
-        random: Random,
-        limits: QueryLimits,
-        parameters: Mapping[str, Any] | None = None,
         shown: tuple[str, ...] = (),
         earlier: tuple[str, ...] = (),
-    ) -> Result:
-        """The result of a SHOW command whose rows the caller knows.
+    ) -> Prepared:
+        """Prepare a SHOW command whose rows the caller knows.
 
         YIELD, WHERE and RETURN of the command are applied to ``rows``. ``shown`` are the columns to
         give where YIELD does not say; none means all. Each row begins with the values of
@@ -241,14 +232,8 @@ class Engine:
         outputs = tuple((column, "any") for column in columns)
         procedure = Procedure(name, (), outputs, lambda root, arguments: rows)
         analysed = analyse(show_query(command, columns, shown), functions=self._functions)
-        for function in analysed.functions:
-            Budget(limits).require(Right.READ, function + FUNCTION_SUFFIX)
         shape = Shape(analysed, {name: procedure}, self._own)
-        query = Prepared(shape, "show", analysed.columns, Mode.RUN)
-        transaction = Transaction(
-            self, Root.empty(), None, now=now, random=random, read_only=True, limits=limits
-        )
-        return transaction.run(query, parameters)
+        return Prepared(shape, "show", analysed.columns, Mode.RUN)
 
 
 def _not_for_engine(name: str) -> CypherError:

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 from threading import Event
 from types import SimpleNamespace
@@ -23,10 +23,11 @@ import rayft
 from rayft.actors.base.clock import server_clock
 from rayft.actors.database.auth import passwords
 from rayft.actors.database.auth.authentication_settings import AuthenticationSettings
-from rayft.actors.database.execution import binding
+from rayft.actors.database.execution import statement_context
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.gateway.cluster import delivery
-from rayft.actors.database.parts import coordinator, exchange, helper
+from rayft.actors.database.gateway.commands import tables
+from rayft.actors.database.parts import coordinator, exchange
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.readers import following, link, reader
 from rayft.actors.database.readers.board import BOARD_BYTES, Board
@@ -123,8 +124,8 @@ def running(directory: Path, users: dict[str, str]) -> Iterator[Server]:
 
         for module, name in _PATIENCES:
             patch.setattr(module, name, WAIT_SECONDS)
-        for module in binding, helper:
-            patch.setattr(module, "QueryLimits", limits)
+        patch.setattr(statement_context, "QueryLimits", limits)
+        patch.setattr(tables, "_unbound", cache(tables._unbound.__wrapped__))
         patch.setattr(passwords, "_LOG_N", 4)
         patch.setattr(server, "Assembly", partial(threads.assemble, server.Assembly))
         patch.setattr(gateway, "Router", router)

@@ -7,6 +7,7 @@ import re
 import time
 from contextlib import contextmanager
 from dataclasses import dataclass
+from math import inf
 from pathlib import Path
 
 import pytest
@@ -22,11 +23,13 @@ from rayft.actors.database.execution.failures import no_room, terminated
 from rayft.actors.database.execution.memory_pool import MemoryPool
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.statement_context import StatementContext
+from rayft.actors.database.readers.board import Board
 from rayft.actors.database.rpc.requests import Request
+from rayft.actors.database.state_machine.reading import Reading
 from rayft.graph.cypher.codegen.run import FallbackError, FunctionRun
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.engine import Engine, QueryLimits
-from rayft.graph.errors import LimitError
+from rayft.graph.errors import GraphError, LimitError
 from tests.promises.server import QUERY_MIB, Server, running
 from tests.promises.ways import TIMEOUT_SECONDS, TOUCH, WAYS, Broken, Client
 
@@ -66,9 +69,11 @@ class Check:
     way: str
     hands_over: bool  # the way leaves this promise's statement to another one
 
-    def outcome(self, expression, user="bo", database="neo4j", on_entry=lambda: None):
+    def outcome(
+        self, expression, user="bo", database="neo4j", on_entry=lambda: None, metadata=None
+    ):
         with pytest.MonkeyPatch.context() as patch:
-            client = Client(self.server, patch, user, database, on_entry)
+            client = Client(self.server, patch, user, database, on_entry, metadata)
             try:
                 return client, WAYS[self.way](client, expression)
             except (Neo4jError, RayftError) as error:
@@ -128,6 +133,31 @@ def has_the_time_of_day(check):
 def sees_what_was_acknowledged(check):
     (touches,) = check.server.handle.query(f"{TOUCH} RETURN max(n.touches)").single()
     check.gives(f"n.touches >= {touches}", True)
+
+
+@contextmanager
+def _without_majority(server):
+    """Nobody confirms that the server leads, and its reader has no lease."""
+
+    def refuse(_, contexts):
+        for context in contexts:
+            server.executors[0].fail(context, GraphError("There is no majority."))
+
+    posting = Board.posting
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Reading, "_confirm", refuse)
+        patch.setattr(Board, "posting", lambda b: (p := posting(b)) and p._replace(lease_until=0))
+        yield
+
+
+def needs_no_majority_for_a_local_read(check):
+    with _without_majority(check.server):
+        check.gives("n.one", 1, metadata={"rayft.read": "local"})
+
+
+def needs_a_majority_for_a_linearizable_read(check):
+    with _without_majority(check.server):
+        check.fails("n.one", "no majority", runs=False, metadata={"rayft.read": "linearizable"})
 
 
 def ends_at_its_deadline(check):
@@ -193,7 +223,9 @@ PROMISES = {
     needs_the_rights_for_a_text_within: {"authorize": None},
     has_its_database_and_dialect: {"engine": Engine(), "database": FIRST},
     has_the_time_of_day: {"runtime": Runtime(run_reads=print, now=lambda: 1)},
-    sees_what_was_acknowledged: {},  # a statement is given its view with its context
+    sees_what_was_acknowledged: {},  # a server alone has no older state
+    needs_no_majority_for_a_local_read: {"staleness_seconds": 0.0},
+    needs_a_majority_for_a_linearizable_read: {"staleness_seconds": inf},
     ends_at_its_deadline: {"deadline_s": None, "clock": None},
     ends_when_it_is_terminated: {"cancelled": None},
     keeps_to_its_budget: {"memory_bytes_max": 2**40},
@@ -204,15 +236,29 @@ OTHER_FIELDS = {
     "they hold or renew other fields": "limits owner version",
     "it only allows further values, as test_nested_properties.py shows": "nested_properties",
 }
-# The handle of ``rayft.open`` has no user, and a read in its thread no transaction to terminate.
+LEVELS = needs_no_majority_for_a_local_read, needs_a_majority_for_a_linearizable_read
+WRITING = "alone", "chained", "long write", "in batches", "in a trigger", "explicit", "run again"
 NOT_PROMISED = {
+    # Only a transaction in read mode has a level.
+    **dict.fromkeys((*WRITING, "moved to the leader"), LEVELS),
+    # It has no graph, no transaction and no server's memory.
+    "in a gateway": (
+        *LEVELS,
+        hides_what_is_denied,
+        has_its_database_and_dialect,
+        sees_what_was_acknowledged,
+        ends_when_it_is_terminated,
+        draws_on_the_memory_of_its_server,
+    ),
+    # The handle of ``rayft.open`` has no user and no peers, and such a read no transaction.
     "in the caller's thread": (
+        *LEVELS,
         knows_its_user,
         hides_what_is_denied,
         needs_the_rights_for_its_text,
         needs_the_rights_for_a_text_within,
         ends_when_it_is_terminated,
-    )
+    ),
 }
 # These ways leave the statements of some promises to the operators, which must keep them.
 HANDED_OVER = {
@@ -233,12 +279,6 @@ def test_a_statement(server, way, promise):
 
 
 @pytest.mark.extended
-def test_a_command_that_the_gateway_answers_knows_its_user(server):
-    text = "SHOW CURRENT USER YIELD user WHERE user = username() RETURN user, roles()"
-    assert server.drivers["bo"].execute_query(text).records[0].values() == ["bo", ["writer"]]
-
-
-@pytest.mark.extended
 @pytest.mark.parametrize(
     "command", ["SHOW CURRENT USER YIELD user", "CALL dbms.showCurrentUser() YIELD username"]
 )
@@ -253,6 +293,9 @@ def test_a_command_that_the_gateway_answers_keeps_to_its_limits(server, command)
 
 
 # --- The suite itself -----------------------------------------------------------------------------
+
+
+ASKS_A_SERVER = "in a gateway", "user"  # its requests have the login of their connection
 
 
 @contextmanager
@@ -274,6 +317,7 @@ def without(field, value):
         for owner, name in (
             (Binder, "context"),
             (Executor, "context_of"),
+            (Executor, "context_before_view"),
             (StatementContext, "limited"),
         ):
             patch.setattr(owner, name, changed(getattr(owner, name)))
@@ -283,7 +327,7 @@ def without(field, value):
 @pytest.mark.extended
 @pytest.mark.parametrize(
     ("way", "promise", "field"),
-    [(w, p, field) for w, p in CASES for field in PROMISES[p]],
+    [(w, p, field) for w, p in CASES for field in PROMISES[p] if (w, field) != ASKS_A_SERVER],
 )
 def test_a_promise_breaks_without_its_field(server, way, promise, field):
     with without(field, PROMISES[promise][field]), pytest.raises(Broken):
@@ -303,7 +347,7 @@ def test_the_suite_has_the_ways_of_the_design():
 
 # The functions that begin a transaction of the engine or make limits, each with a way through it.
 ENTRANCES = {
-    "binding.context": "operators",
+    "statement_context.unbound": "operators",
     "statement_context.new_transaction": "operators",
     "executor._start": "operators",
     "runs.run": "alone",
@@ -315,12 +359,12 @@ ENTRANCES = {
     "moving._adopt_read": "moved to its server",
     "helper._run": "parts in other processes",
     "direct_reads._run": "in the caller's thread",
+    "tables.rows": "in a gateway",
 }
 NO_WAYS = {
     "executor._by_row": "finds the rows before the error of a read that has failed",
     "algorithms._run": "a Ray task gets arrays, and runs no statement",
     "engine_factory._read": "a user's function reads within the budget of its statement",
-    "tables.rows": "a gateway filters the rows of a command, and has no graph",
 }
 
 
@@ -328,13 +372,15 @@ def test_the_suite_passes_every_entrance_to_the_engine():
     def enters(node):
         name = ast.unparse(node.func).split(".")[-1] if isinstance(node, ast.Call) else ""
         has_limits = name and any(keyword.arg == "limits" for keyword in node.keywords)
-        return name in ("new_transaction", "QueryLimits") or (has_limits and name != "replace")
+        return name in ("new_transaction", "QueryLimits", "run_task") or (
+            has_limits and name != "replace"
+        )
 
     found = {
         f"{path.stem}.{function.name}"
         for folder in ("database", "launch")
         for path in (ACTORS / folder).rglob("*.py")
-        if re.search("new_transaction|QueryLimits|limits=", text := path.read_text())
+        if re.search("new_transaction|QueryLimits|run_task|limits=", text := path.read_text())
         for function in ast.walk(ast.parse(text))
         if isinstance(function, ast.FunctionDef) and any(map(enters, ast.walk(function)))
     }

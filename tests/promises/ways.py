@@ -57,6 +57,7 @@ class Client:
     user: str
     database: str
     on_entry: Callable[[], None]  # is called whenever the statement enters its way
+    metadata: dict[str, Any] | None = None  # of its transactions
     entries: int = 0
     results: int = 0  # how many of those the way has finished, and not handed to another
 
@@ -101,13 +102,13 @@ class Client:
 
     def run(self, text, user="", timeout=TIMEOUT_SECONDS):
         with self.session(user) as session:
-            return session.run(neo4j.Query(text, timeout=timeout)).value()
+            return session.run(neo4j.Query(text, self.metadata, timeout)).value()
 
     @contextmanager
     def transaction(self, mode=neo4j.WRITE_ACCESS):
         """An explicit transaction that is rolled back, so that only its statements can fail."""
         with self.session(default_access_mode=mode) as session:
-            transaction = session.begin_transaction(timeout=TIMEOUT_SECONDS)
+            transaction = session.begin_transaction(self.metadata, TIMEOUT_SECONDS)
             yield lambda text: transaction.run(text).value()
 
 
@@ -244,6 +245,13 @@ def callers_thread(client, value):
     return [row[0] for row in client.handle.query(text, {"all": True}, timeout=TIMEOUT_SECONDS)]
 
 
+def gateway(client, value):
+    """A gateway has no graph, so a map stands for the node."""
+    client.count(Transaction, "_read", lambda _, prepared, *__: prepared.kind == "show")
+    items = "[{i: 1, one: 1, home: 'neo4j'}]"
+    return client.run(f"SHOW CURRENT USER YIELD user RETURN [n IN {items} | {value}][0]")
+
+
 WAYS: dict[str, Callable[[Client, str], list[Any]]] = {
     "operators": operators,
     "generated code": generated_code,
@@ -261,4 +269,5 @@ WAYS: dict[str, Callable[[Client, str], list[Any]]] = {
     "parts in threads": parts_in_threads,
     "parts in other processes": parts_in_other_processes,
     "in the caller's thread": callers_thread,
+    "in a gateway": gateway,
 }

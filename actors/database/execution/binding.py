@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from functools import cache, partial
-from typing import Any, NoReturn
+from typing import Any
 
-from msgspec import Struct
+from msgspec import Struct, structs
 
-from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.engine_factory import NewEngine, library_engine
 from rayft.actors.database.execution.needs import Demand, rights_for
 from rayft.actors.database.execution.query_settings import QuerySettings
@@ -24,8 +24,7 @@ from rayft.actors.database.rpc.requests import Request
 from rayft.graph.cypher.parser.masking import ALL_LITERALS, masked_text
 from rayft.graph.cypher.statements.prepared import Shape
 from rayft.graph.cypher.syntax import Mode
-from rayft.graph.engine import KEPT_CHARS_MAX, Engine, Prepared, QueryLimits
-from rayft.graph.errors import GraphError
+from rayft.graph.engine import KEPT_CHARS_MAX, Engine, Prepared
 
 __all__ = ["Binder", "Bound"]
 
@@ -59,11 +58,11 @@ class Binder:
 
     def set_functions(self, functions: Mapping[str, bytes]) -> None:
         """Make new engines. Statements that are prepared already keep their functions."""
-        settings, surroundings = self.settings, self._runtime.surroundings
+        settings, runtime = self.settings, self._runtime
 
         @cache
         def engine_for(language: int, dialect: str | None) -> Engine:
-            engine = library_engine(functions, settings, surroundings, self._new_engine)
+            engine = library_engine(functions, settings, runtime.surroundings, self._new_engine)
             # Under the default of 5, a query that names no version may use both.
             engine.default_version = "" if language == 5 else str(language)
             engine.memgraph = settings.is_memgraph(dialect)
@@ -71,6 +70,7 @@ class Binder:
 
         self.user_code = frozenset(map(str.lower, functions))  # the registered names
         self._engine_for = engine_for
+        self.unbound = StatementContext.unbound(self.engine(SYSTEM), runtime, settings.bytes_max)
         self._bindings: dict[tuple[Any, ...], Bound] = {}
         self._queries: dict[Shape, str] = {}
         self._contexts: dict[tuple[Any, ...], StatementContext] = {}
@@ -87,11 +87,9 @@ class Binder:
         if found is not None and found.version == version and found.database is record:
             return found
         user = Request(login=key[1], token_user=key[2], impersonated=key[3])
-        limits = QueryLimits(
-            clock=self._runtime.clock,
-            memory_bytes_max=self.settings.bytes_max,
+        limits = structs.replace(
+            self.unbound.limits,
             authorize=partial(self.guard.authorize, user, record),
-            caller=_no_caller,
             restrictions=self.guard.restrictions(user, record),
             nested_properties=self.settings.allows_nested(record),
         )
@@ -127,7 +125,3 @@ class Binder:
 def _masked(text: str) -> str:
     masked = masked_text(text, ALL_LITERALS)
     return masked if len(masked) <= _QUERY_CHARS_MAX else masked[:_QUERY_CHARS_MAX] + " ..."
-
-
-def _no_caller(owner: object) -> NoReturn:
-    raise GraphError("Only a transaction knows its user and its database.")

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
+from math import inf
 from typing import Any, NoReturn
 
 from msgspec.structs import replace
@@ -56,6 +57,7 @@ from rayft.actors.database.past.states import Window
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import (
+    ANY_STALENESS,
     Backup,
     Begin,
     ChangeLog,
@@ -395,10 +397,28 @@ class Executor:
             caller=self._caller,
             workers=self.runtime.workers,
         )
-        found = replace(found, limits=own)
+        found = replace(found, limits=own, staleness_seconds=self._staleness_seconds(transaction))
         if transaction.aborted is None:  # nobody would break the cycle in a closed one
             transaction.context = found
         return found
+
+    def context_before_view(self, waiting: RequestContext) -> StatementContext:
+        """The context of a request that waits for a state. Only that state may have its user."""
+        if waiting.transaction is not None and (found := waiting.transaction.context):
+            return found
+        return replace(self.binder.unbound, staleness_seconds=self._staleness_seconds(waiting))
+
+    def _staleness_seconds(self, asking: RequestContext | OpenTransaction) -> float:
+        request: Any = asking.request
+        if type(request) is not Backup:
+            if not getattr(request, "read_only", False):
+                return 0.0
+        elif asking.position is None:  # a backup is wanted most when a majority is lost
+            return inf
+        allowed: int = request.staleness_ms_max
+        if allowed < 0:
+            return self.settings.staleness_seconds_max or inf
+        return inf if allowed == ANY_STALENESS else allowed / 1000
 
     def _caller(self, transaction: OpenTransaction) -> Caller:
         return caller_of(transaction, self.guard, self.window(transaction.database))

@@ -5,15 +5,11 @@ A server calls ``accept`` and ``proceed`` in a row. A reader applies its server'
 
 from __future__ import annotations
 
-from math import inf
 from typing import Any
 
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.rpc.requests import (
-    ANY_STALENESS,
-    Backup,
     Begin,
     Cancel,
     Commit,
@@ -24,7 +20,7 @@ from rayft.actors.database.rpc.requests import (
     Run,
 )
 
-__all__ = ["accept", "proceed", "staleness_seconds"]
+__all__ = ["accept", "proceed"]
 
 
 def accept(executor: Executor, gateway: int, request: Any, now: float) -> RequestContext | None:
@@ -83,15 +79,3 @@ def proceed(executor: Executor, context: RequestContext) -> bool:
         return True
     executor.reply(context, context.reply(index=transaction.view.index))
     return False
-
-
-def staleness_seconds(context: RequestContext, settings: QuerySettings) -> float:
-    """How old the state may be on which a request begins. 0 asks for a linearizable read."""
-    request: Any = context.request
-    # A backup says of which log index it is, and is wanted most when a majority is lost.
-    if type(request) is Backup and context.position is None:
-        return inf
-    allowed: int = request.staleness_ms_max if request.read_only or type(request) is Backup else 0
-    if allowed < 0:
-        return settings.staleness_seconds_max or inf
-    return inf if allowed == ANY_STALENESS else allowed / 1000

@@ -1,22 +1,24 @@
 """Whose a statement is, and what it may use. Every way of running a statement takes this value.
 
-``Binder.context`` makes it for a user and a database, and ``Executor.context_of`` adds the
-deadline, the cancellation and the memory of one transaction. A way enters the engine by
+All begin as ``unbound``. ``Binder.context`` adds a user and a database, and ``Executor.context_of``
+the freshness, deadline, cancellation and memory of one transaction. A way enters the engine by
 ``new_transaction``, so it cannot leave a field out. ``actors/DESIGN.md`` lists the ways.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NoReturn
 
 from msgspec import Struct
 from msgspec.structs import replace
 
-from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.auth.users import NOBODY
+from rayft.actors.database.databases.directory import SYSTEM, DatabaseRecord
 from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.rpc.requests import Request
 from rayft.graph.engine import Engine, QueryLimits, Transaction
+from rayft.graph.errors import GraphError
 from rayft.graph.storage.store import IdAllocator, Root
 from rayft.graph.values.temporal.values import Moment
 
@@ -32,6 +34,15 @@ class StatementContext(Struct, frozen=True, eq=False):
     engine: Engine  # for that database's dialect and language
     runtime: Runtime  # has the time of day, and random numbers
     limits: QueryLimits  # the user's rights, the deadline, the cancellation and the memory
+    staleness_seconds: float = 0.0  # how old its state may be; 0 asks for a linearizable read
+
+    @classmethod
+    def unbound(cls, engine: Engine, runtime: Runtime, bytes_max: int) -> StatementContext:
+        """The context in a process that does not know the user, or not yet. It allows no call."""
+        limits = QueryLimits(
+            clock=runtime.clock, memory_bytes_max=bytes_max, authorize=_no_user, caller=_no_user
+        )
+        return cls(-1, Request(login=NOBODY), SYSTEM, engine, runtime, limits)
 
     def limited(self, **limits: Any) -> StatementContext:
         """This context with other values for some fields of ``limits``."""
@@ -61,3 +72,7 @@ class StatementContext(Struct, frozen=True, eq=False):
             shared=shared,
             clock=clock,
         )
+
+
+def _no_user(*_: object) -> NoReturn:
+    raise GraphError("Only a transaction knows its user and its database.")

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 
 from rayft.actors.base import formats
+from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.parts.exchange import Exchange
 from rayft.actors.database.parts.helper import Helper
@@ -15,7 +16,6 @@ from rayft.actors.database.rpc.peer_messages import SendNote
 from rayft.actors.database.state_machine.host import Host
 from rayft.actors.database.state_machine.kept_views import KeptViews
 from rayft.actors.database.state_machine.replica import Replica
-from rayft.graph.cypher.runtime.budget import SharedMemory
 
 __all__ = ["reader_exchange", "server_exchange"]
 
@@ -26,7 +26,7 @@ def server_exchange(
     replica: Replica,
     views: Callable[[], KeptViews],
     host: Host,
-    memory: Callable[[], SharedMemory],
+    executor: Callable[[], Executor],
     readers: Readers,
     peers: Callable[[], Collection[int]],
 ) -> tuple[Exchange, Relay]:
@@ -39,7 +39,7 @@ def server_exchange(
         lambda peer, note: host.post(SendNote(peer, note)),
         runtime.clock,
     )
-    helper = Helper(runtime, threads, views, host.submit, memory, relay.send)
+    helper = Helper(runtime, threads, views, host.submit, executor, relay.send)
     exchange: Exchange = Exchange(runtime, threads, helper, relay.send, relay.has_helpers, 0)
     return exchange, relay
 
@@ -49,9 +49,9 @@ def reader_exchange(
     threads: PartThreads,
     views: KeptViews,
     in_lane: Callable[[Task], None],
-    memory: Callable[[], SharedMemory],
+    executor: Callable[[], Executor],
     send: Callable[[PartNote], None],
 ) -> Exchange:
     """A reader's end. It helps with one thread, since the other cores have readers, too."""
-    helper = Helper(runtime, threads.one(), lambda: views, in_lane, memory, send)
+    helper = Helper(runtime, threads.one(), lambda: views, in_lane, executor, send)
     return Exchange(runtime, threads, helper, send, lambda is_asked: True, 1)

@@ -1,6 +1,6 @@
 """A process as a helper: it holds a state for another process's read, and runs parts on it.
 
-It knows nothing of the statement, its user or its transaction. Each task has all that it needs.
+Its context has no user. Each task brings the restrictions and the budget of its statement.
 """
 
 from __future__ import annotations
@@ -9,10 +9,10 @@ import threading
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
-from typing import NoReturn
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import View
+from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.parts.threads import PartThreads
 from rayft.actors.database.rpc.part_notes import (
@@ -24,7 +24,6 @@ from rayft.actors.database.rpc.part_notes import (
     RunPart,
 )
 from rayft.actors.database.state_machine.kept_views import KeptViews
-from rayft.graph.cypher.runtime.budget import QueryLimits, SharedMemory
 from rayft.graph.errors import GraphError
 from rayft.graph.remote_parts import run_task
 from rayft.graph.storage.store import Root
@@ -54,7 +53,7 @@ class Helper:
     Args:
         threads: none in a server that has no graph.
         in_lane: queues a task for the thread that applies the log, which then applies what it has.
-        memory: gives the memory that the process's statements share.
+        executor: gives the process's executor, which has its context and its memory.
     """
 
     def __init__(
@@ -63,11 +62,11 @@ class Helper:
         threads: PartThreads,
         views: Callable[[], KeptViews],
         in_lane: Callable[[Task], None],
-        memory: Callable[[], SharedMemory],
+        executor: Callable[[], Executor],
         send: Callable[[PartNote], None],
     ) -> None:
         self.views, self.in_lane = views, in_lane
-        self._runtime, self._threads, self._memory, self._send = runtime, threads, memory, send
+        self._runtime, self._threads, self._executor, self._send = runtime, threads, executor, send
         self._lock = threading.Lock()
         self._reads: dict[int, _Read] = {}
 
@@ -130,17 +129,15 @@ class Helper:
         self._threads.submit(partial(self._run, read, read.root, part))
 
     def _run(self, read: _Read, root: Root, part: RunPart) -> None:
-        runtime, outcome = self._runtime, b""
-        limits = QueryLimits(
-            clock=runtime.clock,
+        executor, outcome = self._executor(), b""
+        own = executor.binder.unbound.limited(
             deadline_s=read.heard_at + read.hold.seconds_left,
             cancelled=lambda: read.is_dropped,
-            memory=self._memory(),
-            caller=_no_caller,
+            memory=executor.memory,
         )
         try:
             if not read.is_dropped:
-                outcome = run_task(part.task, root, limits, runtime.thread_time)
+                outcome = run_task(part.task, root, own.limits, own.runtime.thread_time)
         except (GraphError, OverflowError, UnicodeError):
             pass  # the coordinator runs the part, and reports what it meets
         except Exception as error:
@@ -163,7 +160,3 @@ class Helper:
             silent = [number for number, read in self._reads.items() if read.heard_at < since]
         for number in silent:
             self.on_release(number)
-
-
-def _no_caller(owner: object) -> NoReturn:
-    raise GraphError("Only the process that has the statement knows its user.")

@@ -27,7 +27,7 @@ from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.memory_pool import QUERIES_PART
 from rayft.actors.database.execution.query_settings import QuerySettings
-from rayft.actors.database.execution.request_rules import accept, proceed, staleness_seconds
+from rayft.actors.database.execution.request_rules import accept, proceed
 from rayft.actors.database.execution.runtime import Runtime, Task
 from rayft.actors.database.execution.stages import Stage
 from rayft.actors.database.parts.assembly import reader_exchange
@@ -114,7 +114,7 @@ class Reader(Keeper):
             part_threads,
             self._views,
             lambda task: links.submit(task),
-            lambda: self.executor.memory,
+            lambda: self.executor,
             lambda note: self._send(messages.Parts(note)),
         )
         runtime = self.parts.within(runtime)
@@ -222,7 +222,7 @@ class Reader(Keeper):
         request, transaction = context.request, context.transaction
         if type(request) is Begin or type(request) is Backup:
             self._transactions.open(context)
-            seconds = staleness_seconds(context, self.executor.settings)
+            seconds = self.executor.context_before_view(context).staleness_seconds
             return Waiting(context, self._begin, seconds, request.bookmark * request.read_only)
         if type(request) is ReadPart:
             self._transactions.open(context)

@@ -432,7 +432,7 @@ class Assembly(Keeper):
             self.replica,
             lambda: self.machine.kept_views,
             self,
-            lambda: self.executor.memory,
+            lambda: self.executor,
             lambda only_ready: self.fleet.part_takers(only_ready),
             lambda: self._other_members() & {server for server, _ in self._links.connected()},
         )

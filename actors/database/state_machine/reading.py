@@ -30,7 +30,6 @@ from rayft.actors.base import limits
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.database import Database, View
 from rayft.actors.database.execution.executor import Executor
-from rayft.actors.database.execution.request_rules import staleness_seconds
 from rayft.actors.database.rpc.peer_messages import FreshnessAsked, FreshnessTold, SendNote
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Backup
@@ -92,7 +91,7 @@ class Reading:
         request: Any = context.request
         if not request.read_only or request.linearizable:
             return type(request) is Backup
-        allowed = staleness_seconds(context, self._executor.settings)
+        allowed = self._executor.context_before_view(context).staleness_seconds
         return allowed > 0 or not self._replica.leading_term
 
     # ----------------------------------------------------------------- on the leader
@@ -201,7 +200,7 @@ class Reading:
         waiting, self._too_old = self._too_old, []
         since, question = -inf, 0
         for number, context in waiting:
-            allowed = staleness_seconds(context, self._executor.settings)
+            allowed = self._executor.context_before_view(context).staleness_seconds
             linearizable = not allowed
             not_before = -inf if linearizable else context.received - allowed
             if linearizable and leads:

@@ -79,7 +79,7 @@ class OneMachine:
 
     def configure(self, **settings: Any) -> None:
         self.executor.settings = self.executor.binder.settings = QuerySettings(**settings)
-        self.executor.guard.version += 1
+        self.executor.binder.set_functions(self.machine.replica.functions)  # for new contexts
 
     @property
     def engine(self) -> Engine:

@@ -11,7 +11,6 @@ import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
-from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from rayft.actors.database.gateway.commands import connections
@@ -38,10 +37,9 @@ from rayft.bolt.packstream import unpack
 from rayft.graph.cypher.syntax import Literal, Parameter
 from rayft.graph.cypher.syntax.gds_names import PROGRESS_COLUMNS
 from rayft.graph.errors import GraphError
-from rayft.graph.rights import FUNCTION_SUFFIX, Right
 
 if TYPE_CHECKING:
-    from rayft.graph.engine import Result
+    from rayft.graph.engine import Engine, Prepared
 
 __all__ = ["PROCEDURES", "call_procedures"]
 
@@ -90,20 +88,20 @@ async def call_procedures(context: Context, action: ProcedureCalls) -> Table:
     plain = [each for each in first.arguments or () if isinstance(each, Literal | Parameter)]
     alone = not other_parts and len(part.clauses) == 1 and first.yields is None
     if not alone or tuple(plain) != first.arguments:
-        return await run_engine(context, partial(_run, context, action, asyncio.get_running_loop()))
+        loop = asyncio.get_running_loop()
+        return await run_engine(context, lambda _: _prepare(context, action, loop))
     procedure = PROCEDURES[first.name.lower()]
     given = context.parameters
     values = [each.value if isinstance(each, Literal) else given.get(each.name) for each in plain]
     return list(procedure.outputs), await procedure.call(context, first.name, values)
 
 
-def _run(
-    context: Context, action: ProcedureCalls, loop: asyncio.AbstractEventLoop, **given: Any
-) -> Result:
-    """Run a statement with gateway procedures in this thread, and the procedures in ``loop``."""
+def _prepare(
+    context: Context, action: ProcedureCalls, loop: asyncio.AbstractEventLoop
+) -> tuple[Engine, Prepared]:
+    """Prepare a statement for another thread, whose gateway procedures run in ``loop``."""
     from rayft.graph.cypher.runtime.procedure import Procedure
-    from rayft.graph.engine import Engine, Transaction
-    from rayft.graph.storage.store import Root
+    from rayft.graph.engine import Engine
 
     def bridged(name: str) -> Procedure:
         procedure = PROCEDURES[name.lower()]
@@ -117,11 +115,7 @@ def _run(
         return Procedure(name, inputs, outputs, run, defaults=(None,) * procedure.optional)
 
     engine = Engine({call.name: bridged(call.name) for call in action.calls})
-    transaction = Transaction(engine, Root.empty(), None, read_only=True, **given)
-    prepared = engine.prepare(context.step.command.text)
-    for name in prepared.shape.analysed.functions:
-        given["limits"].authorize(Right.READ, name + FUNCTION_SUFFIX)
-    return transaction.run(prepared, context.parameters)
+    return engine, engine.prepare(context.step.command.text)
 
 
 async def _routing_table(context: Context, routing: Any, database: str | None = None) -> Rows:

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import random
 import threading
-import time
 from collections.abc import Callable, Coroutine, Iterable
 from functools import cache
 from typing import TYPE_CHECKING, Any, TypeAlias
+
+from msgspec.structs import replace
 
 from rayft.actors.database.auth.users import CLUSTER
 from rayft.actors.database.gateway.commands.context import Context
@@ -21,7 +21,8 @@ from rayft.graph.errors import LimitError
 from rayft.graph.rights import FUNCTION_SUFFIX, Right
 
 if TYPE_CHECKING:
-    from rayft.graph.engine import Engine, Result
+    from rayft.actors.database.execution.statement_context import StatementContext
+    from rayft.graph.engine import Engine, Prepared
 
 __all__ = ["ENGINE_SECONDS_MAX", "Table", "check_execute", "plan_summary", "run_engine", "select"]
 
@@ -52,9 +53,12 @@ async def check_execute(context: Context, names: Iterable[str]) -> None:
         await context.caller.read(request)
 
 
-async def run_engine(context: Context, run: Callable[..., Result]) -> Table:
-    """Call ``run(now=, random=, limits=)`` in a thread, and return its result as a table.
+async def run_engine(
+    context: Context, prepare: Callable[[Engine], tuple[Engine, Prepared]]
+) -> Table:
+    """Prepare and run a statement without a graph in a thread, and return its result as a table.
 
+    ``prepare`` gets the usual engine, and returns the one that it has used with the statement.
     A gateway imports the engine only when a command needs it, and never in its event loop.
     """
     cancelled, loop = threading.Event(), asyncio.get_running_loop()
@@ -73,7 +77,8 @@ async def run_engine(context: Context, run: Callable[..., Result]) -> Table:
         wait(check_execute(context, [name]))
 
     def rows() -> Table:
-        from rayft.graph.cypher.runtime.budget import Caller, QueryLimits
+        from rayft.graph.cypher.runtime.budget import Caller
+        from rayft.graph.storage.store import Root
 
         @cache
         def caller(_: object) -> Caller:
@@ -82,18 +87,17 @@ async def run_engine(context: Context, run: Callable[..., Result]) -> Table:
                 return Caller(user["name"], roles=tuple(user["roles"]))
             return Caller()
 
-        _engine()  # its import takes none of the first command's time
         settings = context.caller.router.delivery.queries
         seconds = min(settings.seconds(context.step.timeout_ms), ENGINE_SECONDS_MAX)
-        limits = QueryLimits(
-            clock=time.monotonic,
-            deadline_s=time.monotonic() + seconds,
-            cancelled=cancelled.is_set,
-            memory_bytes_max=min(settings.bytes_max, ENGINE_BYTES_MAX),
-            authorize=authorize,
-            caller=caller,
+        unbound = _unbound(min(settings.bytes_max, ENGINE_BYTES_MAX))
+        engine, prepared = prepare(unbound.engine)
+        for name in prepared.shape.analysed.functions:
+            authorize(Right.READ, name + FUNCTION_SUFFIX)
+        deadline = unbound.runtime.clock() + seconds
+        own = replace(unbound, engine=engine).limited(
+            deadline_s=deadline, cancelled=cancelled.is_set, authorize=authorize, caller=caller
         )
-        result = run(now=time.time_ns(), random=random.Random(), limits=limits)  # noqa: S311
+        result = own.new_transaction(Root.empty()).run(prepared, context.parameters)
         return list(result.fields), [list(row) for row in result.rows()]
 
     try:
@@ -116,25 +120,17 @@ async def select(
     fields, rows = table
     if selection is None:
         return (list(shown), [row[: len(shown)] for row in rows]) if shown else table
-    return await run_engine(
-        context,
-        lambda **given: _engine().show(
-            selection,
-            tuple(fields),
-            [tuple(row) for row in rows],
-            parameters=context.parameters,
-            shown=shown,
-            earlier=earlier,
-            **given,
-        ),
-    )
+    given = selection, tuple(fields), [tuple(row) for row in rows], shown, earlier
+    return await run_engine(context, lambda engine: (engine, engine.show(*given)))
 
 
 @cache
-def _engine() -> Engine:
+def _unbound(bytes_max: int) -> StatementContext:
+    from rayft.actors.database.execution.runtime import Runtime
+    from rayft.actors.database.execution.statement_context import StatementContext
     from rayft.graph.engine import Engine
 
-    return Engine()
+    return StatementContext.unbound(Engine(), Runtime(run_reads=lambda task: task()), bytes_max)
 
 
 def plan_summary(command: Command, table: Table) -> dict[str, Any]:

@@ -12,7 +12,7 @@ from engine_support import NOW, Graph
 
 from rayft.graph.cypher.codegen import ALWAYS, NEVER, Policy
 from rayft.graph.cypher.parser.parser import parse
-from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
+from rayft.graph.engine import Engine, Result, Transaction
 from rayft.graph.errors import (
     ConflictError,
     ConstraintError,
@@ -376,8 +376,7 @@ def test_the_caller_answers_other_shows() -> None:
 
     def show(text: str, **parameters: Any) -> Result:
         selection = parse(text).selection
-        world = {"now": NOW, "random": Random(1), "limits": QueryLimits()}
-        return engine.show(selection, columns, rows, parameters=parameters, **world)
+        return Graph().transaction().run(engine.show(selection, columns, rows), parameters)
 
     result = show("SHOW RAFT INFO YIELD *")
     assert (result.fields, result.rows()) == (columns, rows)
