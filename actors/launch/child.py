@@ -51,7 +51,7 @@ class Child:
     restart: Any = None  # of a server: the call that returns when it is to be restarted
     _probe: Any = None  # of a gateway: a call that its event loop answers
     _probed_at: float = 0.0
-    _missed_probes: int = 0
+    missed_probes: int = 0
 
     @property
     def name(self) -> str:
@@ -101,13 +101,13 @@ class Child:
         if self.process is None or now - self._probed_at < PROBE_SECONDS:
             return False
         self._probed_at = now
-        self._missed_probes += 1
+        self.missed_probes += 1
         if self._probe is None or ray.wait([self._probe], timeout=0)[0]:
             with suppress(RayError):
                 ended, self._probe = self._probe, self.introduction.handle.request_times.remote()
                 if ended is None or ray.get(ended):
-                    self._missed_probes = 0
-        return self._missed_probes * PROBE_SECONDS >= limits.STALL_SECONDS_MAX
+                    self.missed_probes = 0
+        return self.missed_probes * PROBE_SECONDS >= limits.STALL_SECONDS_MAX
 
     def kill(self) -> None:
         """End a process of this host, even if it is paused or Ray's head is away."""

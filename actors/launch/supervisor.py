@@ -456,10 +456,13 @@ class Supervisor:
             self._replace(child)
 
     def _kill_stalled_gateways(self, now: float) -> None:
-        for child in list(self._gateways.values()):
+        for (server_id, _), child in list(self._gateways.items()):
             if child.is_stalled(now):
                 self._report(f"{child.name} does not answer, and is ended")
                 child.kill()
+            # One missed probe may be a long step.
+            elif child.missed_probes > 1 and (server := self._servers.get(server_id)):
+                server.introduction.handle.gateway_silent.remote(child.name)
 
     def _retire(self, child: Child, verdict: dict[str, str]) -> None:
         server_id = child.introduction.server_id

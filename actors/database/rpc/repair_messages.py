@@ -56,7 +56,7 @@ class CheckpointOffered(_Note, tag=4, frozen=True):
 
 
 class DamageReport(_Note, tag=5, frozen=True):
-    """A note to the leader that describes the sender's damage; empty once that is repaired."""
+    """Tells the leader of the sender's damage or silent gateway; empty once that is repaired."""
 
     notes: tuple[ServerNote, ...]
 

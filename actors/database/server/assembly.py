@@ -22,6 +22,7 @@ from rayft.actors.base import formats, limits
 from rayft.actors.base.addresses import Place
 from rayft.actors.base.errors import DAMAGED, DirectoryRefused, Diverged, Restart
 from rayft.actors.base.logs import log
+from rayft.actors.base.server_notes import NoteKind, ServerNote
 from rayft.actors.database.execution.engine_factory import NewEngine
 from rayft.actors.database.execution.executor import Executor
 from rayft.actors.database.execution.runtime import Runtime
@@ -34,6 +35,7 @@ from rayft.actors.database.readers.link import ReaderLauncher
 from rayft.actors.database.rpc.codec import decode_requests
 from rayft.actors.database.rpc.envelope import Sender
 from rayft.actors.database.rpc.peer_messages import Connected, ImageWanted, SendNote
+from rayft.actors.database.rpc.repair_messages import DamageReport
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.rpc.requests import EraseDeletedData, Request
 from rayft.actors.database.server.administration_server import Administrator, GatewayGone
@@ -572,6 +574,14 @@ class Assembly(Keeper):
                     log.error("a message of a gateway cannot be read", error=str(error))
             self.dispatcher.submit(gateway, batch)
         return 0.0
+
+    def note_silent_gateway(self, name: str) -> None:
+        """Tell the leader, whose note lasts for some seconds. Any thread may call this."""
+        note = ServerNote(NoteKind.STUCK, f"{name} does not answer")
+        if (leader := self.replica.soft_state.leader) == self.server_id:
+            self.machine.note_health(leader, note)
+        elif leader and self.case is None and not self.machine.damage:  # those notes matter more
+            self.post(SendNote(leader, DamageReport((note,))))
 
     def forget_gateway(self, gateway: int) -> None:
         """End the transactions of a gateway whose process has ended. Any thread may call this."""

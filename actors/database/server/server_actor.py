@@ -74,6 +74,11 @@ class ServerActor:
         """Handle the news that server ``by`` rejects this one. ``transport.py`` has the kinds."""
         self._process.refused(by, kind, reason)
 
+    @ray.method(concurrency_group="control", num_returns=0)
+    def gateway_silent(self, name: str) -> None:
+        """Have SHOW SERVERS note a silent process. The supervisor repeats this while it lasts."""
+        self._process.gateway_silent(name)
+
     @ray.method(concurrency_group="control")
     def describe(self) -> dict[str, Any] | None:
         """The fields of this server's ``Introduction``; ``None`` before it has started."""

@@ -347,6 +347,9 @@ class ServerProcess:
         """Block until an operator asks for this server's restart (``RESTART SERVER``)."""
         self._restart_wanted.wait()
 
+    def gateway_silent(self, name: str) -> None:
+        self._assembly.note_silent_gateway(name)
+
     def status(self) -> dict[str, Any] | None:
         """The server's status for the supervisor and the handle; ``None`` unless it runs."""
         if not self._incarnation or self._verdict is not None:

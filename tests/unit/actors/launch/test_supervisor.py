@@ -76,6 +76,9 @@ def test_no_successor_starts_beside_a_paused_process(watched, monkeypatch, at_la
 @pytest.mark.parametrize("silence", ["pending", "unavailable"])
 def test_a_gateway_is_killed_after_ten_probes_in_a_row(watched, monkeypatch, silence) -> None:
     supervisor, child, said, _ = watched
+    server = supervisor._servers[1] = MagicMock()
+    tell, told = server.introduction.handle.gateway_silent.remote, []
+    tell.side_effect = lambda name: told.append((probe, name))
     for probe, answers in enumerate([True] + [False] * 9 + [True] + [False] * 10, 1):
         has_ended = answers or silence == "unavailable"
         monkeypatch.setattr(ray, "wait", MagicMock(return_value=([1] * has_ended, [])))
@@ -83,6 +86,7 @@ def test_a_gateway_is_killed_after_ten_probes_in_a_row(watched, monkeypatch, sil
         assert not said
         supervisor._kill_stalled_gateways(100 * probe * PROBE_SECONDS)
     assert said == ["gateway 1 does not answer, and is ended"] and child.process.wait(60) < 0
+    assert told == [(probe, "gateway 1") for probe in (*range(3, 11), *range(13, 21))]
 
 
 def test_a_further_process_starts_after_the_first_one(watched, monkeypatch) -> None:

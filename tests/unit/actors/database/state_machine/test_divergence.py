@@ -477,6 +477,22 @@ def test_restart_is_not_divergence() -> None:
     assert not issubclass(Restart, Diverged)
 
 
+def test_show_servers_notes_a_silent_gateway_for_a_while() -> None:
+    def notes() -> list[str]:
+        (fields, rows), _ = unpack(cluster.ask(Administer, "SHOW SERVERS").body, 0, RESULTS)
+        return [row[fields.index("note")] for row in rows]
+
+    cluster = LittleCluster(3)
+    cluster.leader()
+    cluster.pass_time(3.0)
+    for server in cluster.servers.values():
+        server.assembly.note_silent_gateway(f"gateway {server.id}")
+    cluster.pass_time(1.0)
+    assert notes() == [f"gateway {number} does not answer" for number in (1, 2, 3)]
+    cluster.pass_time(10.0)
+    assert notes() == ["", "", ""]
+
+
 def test_show_servers_tells_what_is_the_matter() -> None:
     cluster, victim = quarantined()
     leader = cluster.leader()
