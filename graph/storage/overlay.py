@@ -91,9 +91,9 @@ class Overlay:
         self._rewired: dict[int, list[int]] = {}
         self._lost: dict[int, list[int]] = {}  # by node: relationships of the root that are deleted
         # By index and key: the entities that have been given that key, whether or not they keep it.
-        self._entered: dict[tuple[str, Any], list[int]] = {}
-        # Entries that no lookup has needed so far, and for which no constraint has to be checked.
-        self._unentered: list[tuple[IndexInfo, int]] = []
+        self._entered: dict[str, dict[bytes | None, list[int]]] = {}
+        # By index: entries that no lookup has needed so far, and that no constraint has to check.
+        self._unentered: dict[str, list[int]] = {}
         # The catalog decides the order of labels, keys and types in results.
         self._label_names = root.label_names
         self._type_names = root.type_names
@@ -278,15 +278,15 @@ class Overlay:
         found = self._root.index_lookup_one(info, values)
         if not self._changed:
             return found
-        while self._unentered:
-            other, owner = self._unentered.pop()
-            self._note_entry(other, equality_key(self._indexed(other, owner)), owner)
+        for owner in self._unentered.pop(info.name, ()):
+            self._note_entry(info, equality_key(self._indexed(info, owner)), owner)
         changed = (self._nodes if info.entity == NODE else self._relationships).values
-        key = equality_key(values)
-        if (entered := self._entered.get((info.name, key))) is not None:
+        keys = self._entered.get(info.name)
+        if keys and (entered := keys.get(equality_key(values))):
             found = sorted({*found, *entered})
         elif changed.keys().isdisjoint(found):
             return found
+        key = equality_key(values)
         return [
             owner
             for owner in found
@@ -326,16 +326,16 @@ class Overlay:
                     raise NeedsRootError
                 self._note_entry(info, key, owner)
             elif index.ordered:
-                self._unentered.append((info, owner))
+                self._unentered.setdefault(info.name, []).append(owner)
 
     def _is_taken(self, index: Index, key: bytes, values: list[Any], owner: int) -> bool:
-        if (index.info.name, key) not in self._entered and not self._root.lookup_key(index, key):
+        if not (key in self._entered.get(index.info.name, ()) or self._root.lookup_key(index, key)):
             return False
         return self._seek(index.info, values) not in ([], [owner])
 
     def _note_entry(self, info: IndexInfo, key: bytes | None, owner: int) -> None:
         if key is not None:
-            self._entered.setdefault((info.name, key), []).append(owner)
+            self._entered.setdefault(info.name, {}).setdefault(key, []).append(owner)
 
     # writes; they raise what the methods of ``WriteSet`` raise
 
