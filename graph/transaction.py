@@ -166,10 +166,6 @@ class Transaction:
             self._pending = None
         return self.base
 
-    @root.setter
-    def root(self, root: Root) -> None:
-        self.base, self._pending, self._overlay = root, None, None
-
     @property
     def fork(self) -> Root | None:
         """The fork of a shared root with all writes; None as long as all of them are pending."""
@@ -455,7 +451,7 @@ class Transaction:
             try:
                 result = self._dispatch(step.prepared, run.parameters)
             except GraphError as error:
-                self.root = fallback
+                self.base = fallback
                 run.failed(error, name)
             else:
                 run.done(result, name)

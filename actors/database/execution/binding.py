@@ -62,7 +62,7 @@ class Binder:
 
         @cache
         def engine_for(language: int, dialect: str | None) -> Engine:
-            engine = library_engine(functions, settings, runtime.surroundings, self._new_engine)
+            engine = library_engine(functions, settings, runtime, self._new_engine)
             # Under the default of 5, a query that names no version may use both.
             engine.default_version = "" if language == 5 else str(language)
             engine.memgraph = settings.is_memgraph(dialect)

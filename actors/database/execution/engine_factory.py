@@ -14,16 +14,20 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
+from msgspec.structs import replace
+
 from rayft.actors.database.execution.csv_sources.downloads import Downloads
 from rayft.actors.database.execution.csv_sources.files import CsvFiles
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.sleep import SLEEP
+from rayft.actors.database.execution.statement_context import StatementContext
 from rayft.actors.database.execution.user_code import Registration, read_registration
 from rayft.actors.database.execution.watchdog import Watchdog
 from rayft.graph.cypher.functions.definition import Function, Functions
 from rayft.graph.cypher.runtime.budget import Budget
 from rayft.graph.cypher.runtime.procedure import Procedure, Procedures
-from rayft.graph.engine import Engine, Transaction
+from rayft.graph.engine import Engine
 from rayft.graph.errors import GraphError
 from rayft.graph.library.procedures.built_in import components
 from rayft.graph.library.procedures.load_csv import load_csv
@@ -81,20 +85,16 @@ class GraphReader:
 def library_engine(
     registrations: Mapping[str, bytes],
     settings: QuerySettings,
-    surroundings: Callable[[], dict[str, Any]],
+    runtime: Runtime,
     new_engine: NewEngine = Engine,
 ) -> Engine:
-    """Build an engine with the registered functions and procedures.
-
-    ``surroundings`` returns the time of day and the random numbers for the queries that they run.
-    """
+    """Build an engine with the registered functions and procedures."""
     functions: dict[str, Function] = {}
     procedures = {"dbms.components": components(settings.edition), SLEEP.name: SLEEP}
 
     def reader(root: Root, budget: Budget) -> GraphReader:
-        return GraphReader(
-            lambda text, values: _read(engine, root, budget, surroundings, text, values)
-        )
+        context = StatementContext.unbound(engine, runtime, settings.bytes_max)
+        return GraphReader(partial(_read, context, root, budget))
 
     for record in registrations.values():
         registration = read_registration(record)
@@ -200,19 +200,12 @@ def _guarded(name: str, check: Callable[[], None], call: Callable[[], Any]) -> A
 
 
 def _read(
-    engine: Engine,
-    root: Root,
-    budget: Budget,
-    surroundings: Callable[[], dict[str, Any]],
-    text: str,
-    parameters: dict[str, Any],
+    context: StatementContext, root: Root, budget: Budget, text: str, parameters: dict[str, Any]
 ) -> _Batches:
-    prepared = engine.prepare(text)
+    prepared = context.engine.prepare(text)
     for name in prepared.shape.analysed.functions:
         budget.require(Right.READ, name + FUNCTION_SUFFIX)
     with budget.nested() as limits:
-        world = surroundings()
-        transaction = Transaction(engine, root, None, read_only=True, limits=limits, **world)
-        result = transaction.run(prepared, parameters)
+        result = replace(context, limits=limits).new_transaction(root).run(prepared, parameters)
         for _, columns in result.chunks():
             yield [dict(zip(result.fields, row, strict=True)) for row in zip(*columns, strict=True)]

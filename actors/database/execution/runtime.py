@@ -42,7 +42,3 @@ class Runtime:
     rng: random.Random = field(default_factory=random.Random)  # for queries
     process_memory: ProcessMemory = field(default_factory=ProcessMemory)
     log_query: Callable[[dict[str, Any]], None] = lambda fields: None  # see ``query_log.py``
-
-    def surroundings(self) -> dict[str, Any]:
-        """The time of day and the source of random numbers for a statement, as keywords."""
-        return {"now": self.now(), "random": self.rng}

@@ -52,7 +52,8 @@ class BatchedRun:
             context.prepared,
             context.parameters,
             limits=self._own.limits,
-            **executor.runtime.surroundings(),
+            now=self._own.runtime.now(),
+            random=self._own.runtime.rng,
         )
         self._go_on(lambda: None)
 

@@ -18,6 +18,7 @@ from rayft.graph.cypher.runtime.evaluation import (
     Context,
     bool_vector,
     dead_entity,
+    missing_parameter,
     one_row,
     with_nulls,
 )
@@ -73,9 +74,6 @@ class LiteralNode(Compiled):
     def operand(self, chunk: Chunk, context: Context) -> Vector:
         return self.one
 
-    def value(self, context: Context) -> Any:
-        return boxed(self.one)[0]
-
 
 class ParameterNode(Compiled):
     """``$name``: one value for the run."""
@@ -92,19 +90,17 @@ class ParameterNode(Compiled):
     def operand(self, chunk: Chunk, context: Context) -> Vector:
         cached: Vector | None = context.cache.get(self)
         if cached is None:
-            cached = context.cache[self] = self._one(context.parameter(self.name))
+            try:
+                cached = context.cache[self] = Vector.constant(self.value(context), 1)
+            except OverflowError:
+                text = f"Parameter ${self.name} does not fit a 64-bit integer."
+                raise CypherArgumentError(text) from None
         return cached
 
-    def _one(self, value: Any) -> Vector:
-        try:
-            return Vector.constant(value, 1)
-        except OverflowError:
-            raise CypherArgumentError(
-                f"Parameter ${self.name} does not fit a 64-bit integer."
-            ) from None
-
     def value(self, context: Context) -> Any:
-        return context.parameter(self.name)
+        if self.name not in context.parameters:
+            raise missing_parameter(self.name)
+        return context.parameters[self.name]
 
 
 class ConstantFold(Compiled):
@@ -126,9 +122,6 @@ class ConstantFold(Compiled):
         if cached is None:
             cached = context.cache[self] = self.inner.evaluate(one_row(), context)
         return cached
-
-    def value(self, context: Context) -> Any:
-        return boxed(self.operand(one_row(), context))[0]
 
 
 class VariableNode(Compiled):

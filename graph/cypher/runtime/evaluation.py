@@ -217,17 +217,6 @@ class Context:
         distinct = dict.fromkeys((*self.notifications, *notifications))
         self.notifications[:] = islice(distinct, _NOTIFICATIONS_MAX)
 
-    def parameter(self, name: str) -> Any:
-        """The value of ``$name``.
-
-        Raises:
-            CypherArgumentError: with the code ParameterMissing.
-        """
-        try:
-            return self.parameters[name]
-        except KeyError:
-            raise missing_parameter(name) from None
-
 
 def missing_parameter(*names: str) -> CypherArgumentError:
     text = f"Expected parameter(s): {', '.join(sorted(names))}"
@@ -295,12 +284,7 @@ class Compiled:
     def value(self, context: Context) -> Any:
         """The one value of a constant."""
         assert self.constant, "only a constant has a value without a row"
-        cached = context.cache.get(self)
-        if cached is None:
-            lent = context.budget.lent_bytes
-            cached = context.cache[self] = self.evaluate(one_row(), context)
-            context.budget.lent_bytes = lent  # it is kept for the whole run
-        return boxed(cached)[0]
+        return boxed(self.operand(one_row(), context))[0]
 
 
 class BinaryNode(Compiled):

@@ -29,7 +29,7 @@ def test_a_transaction_sees_its_own_writes_and_others_do_not() -> None:
     graph = Graph("CREATE (:A {x: 1})")
     private = graph.root.fork()
     transaction = graph.transaction()
-    transaction.root = private
+    transaction.base = private
     prepare = graph.engine.prepare
     transaction.run(prepare("CREATE (:A {x: 2})"))
     transaction.run(prepare("MATCH (a:A) SET a.y = a.x"))
@@ -65,13 +65,13 @@ def test_a_shared_root_is_forked_before_its_first_change(write: str, policy: Pol
 def test_writes_apply_to_a_head_that_has_moved_on() -> None:
     graph = Graph("CREATE (:A {x: 1})", "CREATE (:B)")
     transaction = graph.transaction()
-    transaction.root = graph.root.fork()
+    transaction.base = graph.root.fork()
     transaction.run(graph.engine.prepare("MATCH (a:A) CREATE (a)-[:T]->(:C)"))
     graph.run("CREATE (:D)")
     graph.root.apply(transaction.write_set)
     assert graph.value("MATCH (:A)-[:T]->(c:C) RETURN count(c)") == 1
     other = graph.transaction()
-    other.root = graph.root.fork()
+    other.base = graph.root.fork()
     other.run(graph.engine.prepare("MATCH (b:B) CREATE (b)-[:T]->(:E)"))
     graph.run("MATCH (b:B) DELETE b")
     with pytest.raises((ConflictError, ConstraintError)):
@@ -100,7 +100,7 @@ def test_a_failure_half_way_leaves_a_shared_root_as_it_is() -> None:
 def test_open_cursors_keep_their_state() -> None:
     graph = Graph("UNWIND range(1, 5) AS i CREATE (:N {i: i})", chunk_rows=1)
     transaction = graph.transaction()
-    transaction.root = graph.root
+    transaction.base = graph.root
     prepare = graph.engine.prepare
     cursor = transaction.run(prepare("MATCH (n:N) RETURN n.i"))
     batches = cursor.chunks()

@@ -289,7 +289,7 @@ def test_what_a_transaction_writes_is_entered_once() -> None:
         ("MATCH (n:A {x: 'b'}) SET n.x = 'a', n.e = [2, 1]", 12),
     ):
         transaction = graph.transaction(explicit=True)
-        transaction.root = graph.root.fork()
+        transaction.base = graph.root.fork()
         transaction.run(graph.engine.prepare(text), {}).rows()
         graph.root.apply(transaction.write_set)
         assert [index.size for index in indexes] == [size, size], text

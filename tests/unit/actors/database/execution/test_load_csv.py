@@ -17,6 +17,7 @@ from rayft.actors.database.execution.csv_sources import files
 from rayft.actors.database.execution.csv_sources.files import FAILED
 from rayft.actors.database.execution.engine_factory import library_engine
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.graph.engine import Engine, QueryLimits, Result, Transaction
 from rayft.graph.errors import CypherArgumentError, CypherTypeError, GraphError, LimitError
 from rayft.graph.storage.store import IdAllocator, Root
@@ -53,7 +54,7 @@ def result_of(
     settings: QuerySettings, text: str, limits: QueryLimits | None = None, **parameters: Any
 ) -> Result:
     world = {"now": DateTime(2024, 1, 1), "random": Random(1)}
-    engine = library_engine({}, settings, lambda: world)
+    engine = library_engine({}, settings, Runtime(run_reads=print))
     transaction = Transaction(
         engine, Root.empty(), IdAllocator(0, 0), limits=limits or QueryLimits(), **world
     )

@@ -23,6 +23,7 @@ from rayft.actors.database.execution.engine_factory import GraphReader, library_
 from rayft.actors.database.execution.needs import rights_for
 from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.execution.rights import Guard
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.user_code import make_registration
 from rayft.actors.database.rpc.requests import Request
 from rayft.graph.cypher.runtime.procedure import Procedure
@@ -138,7 +139,9 @@ class Server:
         self.guard.set_users(Users(users), 100)
         self.world: dict[str, Any] = {"now": 0, "random": random.Random(0)}
         settings = QuerySettings(user_functions=True)
-        self.engine = library_engine(REGISTERED, settings, lambda: self.world, self._new_engine)
+        self.engine = library_engine(
+            REGISTERED, settings, Runtime(run_reads=print), self._new_engine
+        )
 
     def _new_engine(self, own: Any, functions: Any, _: Procedure) -> Engine:
         self.procedures = {

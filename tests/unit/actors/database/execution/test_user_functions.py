@@ -21,6 +21,7 @@ from rayft.actors.database.execution import engine_factory
 from rayft.actors.database.execution import watchdog as watchdog_module
 from rayft.actors.database.execution.engine_factory import CALL_FAILED, FORBIDDEN, GraphReader
 from rayft.actors.database.execution.query_settings import QuerySettings
+from rayft.actors.database.execution.runtime import Runtime
 from rayft.actors.database.execution.user_code import make_registration, read_registration
 from rayft.actors.database.execution.watchdog import Watchdog, _Watched
 from rayft.actors.database.rpc.dialects import DIALECTS
@@ -356,7 +357,7 @@ def _run_with(function: Callable[..., Any], query: str, **limits: Any) -> list[A
     world: dict[str, Any] = {"now": 0, "random": random.Random(0)}
     registered = dict([make_registration(function, "f", None)])
     settings = QuerySettings(user_functions=True)
-    engine = engine_factory.library_engine(registered, settings, lambda: world)
+    engine = engine_factory.library_engine(registered, settings, Runtime(run_reads=print))
     transaction = Transaction(engine, Root.empty(), None, limits=QueryLimits(**limits), **world)
     return transaction.run(engine.prepare(query)).rows()
 
