@@ -9,7 +9,8 @@ from random import Random
 import pytest
 
 from rayft.graph.cypher.codegen import NEVER
-from rayft.graph.cypher.rules import division, partial_aggregates
+from rayft.graph.cypher.functions import aggregates
+from rayft.graph.cypher.rules import division
 from rayft.graph.cypher.statements import division as choice
 from rayft.graph.engine import QueryLimits, Transaction
 from rayft.graph.privileges import Restrictions, privileges
@@ -124,7 +125,8 @@ def test_a_read_that_is_divided_unasked_keeps_the_order_of_its_rows(monkeypatch)
 @pytest.mark.parametrize("fault", ["counts are counted", "groups are taken to be complete"])
 def test_a_wrong_merge_is_noticed(fault, monkeypatch):
     if fault == "counts are counted":
-        monkeypatch.setitem(partial_aggregates._STEPS, "count", ("count", "count"))
+        counting = aggregates.definition_of("count")._replace(merge="count")
+        monkeypatch.setitem(aggregates._DEFINITIONS, "count", counting)
     else:
         monkeypatch.setattr(division, "_identities", lambda *_: {"any": None})
     with pytest.raises(Difference):

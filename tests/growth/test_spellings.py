@@ -141,6 +141,10 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             f"{_LIVES} OPTIONAL MATCH (c)<-[:IN]-(o) WITH p, c, count(DISTINCT o.age) AS n"
             " RETURN p.id, n",
         ),
+        (
+            "MATCH (c:C)<--(o) WITH c, avg(o.age) AS n MATCH (c)<--(p) RETURN p.id, n",
+            f"{_LIVES} OPTIONAL MATCH (c)<-[:IN]-(o) RETURN p.id, avg(o.age)",
+        ),
         *(
             (
                 f"MATCH {_RISING} WHERE q.at < r.at < s.at < t.at < u.at RETURN count(*)",

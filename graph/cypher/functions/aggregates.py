@@ -14,8 +14,9 @@ between chunks, or that mixes types, goes value by value.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any, cast
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any, NamedTuple, cast
 
 import numpy as np
 import numpy.typing as npt
@@ -23,6 +24,7 @@ import numpy.typing as npt
 from rayft.graph.cypher.functions.aggregates_lists import CollectAggregate, PercentileAggregate
 from rayft.graph.cypher.functions.aggregates_numeric import (
     AverageAggregate,
+    AverageOfMeansAggregate,
     AverageOfSumsAggregate,
     DeviationAggregate,
     PartialSumAggregate,
@@ -49,7 +51,7 @@ from rayft.graph.values.temporal.vector_fields import cell_operands, is_ordinary
 from rayft.graph.values.text_vector import CODED_ROWS_MIN, TextVector, distinct_codes
 from rayft.graph.values.vector import IntArray, Kind, Vector
 
-__all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "make_aggregate"]
+__all__ = ["DESCRIPTIONS", "Aggregate", "AggregateState", "definition_of", "make_aggregate"]
 
 # What the key by which a list or map is ordered takes for each element.
 _KEY_BYTES = 64
@@ -331,35 +333,60 @@ class DistinctAggregate(Aggregate):
         return self.inner.of_values(list(first.values()))
 
 
+class Definition(NamedTuple):
+    """All that operators and rules know of an aggregate function.
+
+    Attributes:
+        make: gives its form for vectors. A library's function has none here.
+        partials: the aggregates to take of each part of the rows, if it is decomposable. It then
+            also takes weights (``algebra/aggregates.py``).
+        merge: the aggregate that has those as its arguments, and gives the result.
+        ignores_order: the order of its values does not matter, but for the rounding of a sum.
+    """
+
+    make: Callable[[], Aggregate] | None = None
+    partials: tuple[str, ...] = ()
+    merge: str = ""
+    ignores_order: bool = True
+    ignores_duplicates: bool = False
+
+
+_DEFINITIONS = {
+    "avg": Definition(AverageAggregate, ("sum", "count"), "avg_of_sums"),
+    "avg_of_means": Definition(AverageOfMeansAggregate, ignores_order=False),
+    "avg_of_sums": Definition(AverageOfSumsAggregate, ("sum", "count"), "avg_of_sums"),
+    "collect": Definition(CollectAggregate, ignores_order=False),
+    "count": Definition(CountAggregate, ("count",), "sum"),
+    "count(*)": Definition(CountAggregate, ("count",), "sum"),
+    "max": Definition(
+        partial(ExtremeAggregate, greatest=True), ("max",), "max", ignores_duplicates=True
+    ),
+    "min": Definition(
+        partial(ExtremeAggregate, greatest=False), ("min",), "min", ignores_duplicates=True
+    ),
+    "partial_sum": Definition(PartialSumAggregate, ignores_order=False),
+    "percentilecont": Definition(partial(PercentileAggregate, continuous=True)),
+    "percentiledisc": Definition(partial(PercentileAggregate, continuous=False)),
+    "stdev": Definition(partial(DeviationAggregate, population=False), ignores_order=False),
+    "stdevp": Definition(partial(DeviationAggregate, population=True), ignores_order=False),
+    "sum": Definition(SumAggregate, ("sum",), "sum"),
+}
+_OF_A_LIBRARY = Definition(ignores_order=False)
+
+
+def definition_of(name: str) -> Definition:
+    """The definition of the aggregate with this name in lower case."""
+    return _DEFINITIONS.get(GQL_NAMES.get(name, name), _OF_A_LIBRARY)
+
+
 def make_aggregate(name: str, distinct: bool = False) -> Aggregate:
     """The aggregate of this name, in any case; ``count(*)`` counts rows.
 
     Raises:
         CypherSemanticError: there is no such aggregate.
     """
-    lower = GQL_NAMES.get(name.lower(), name.lower())
-    aggregate: Aggregate
-    if lower in ("count", "count(*)"):
-        aggregate = CountAggregate()
-    elif lower == "sum":
-        aggregate = SumAggregate()
-    elif lower == "partial_sum":
-        aggregate = PartialSumAggregate()
-    elif lower == "avg":
-        aggregate = AverageAggregate()
-    elif lower == "avg_of_sums":
-        aggregate = AverageOfSumsAggregate()
-    elif lower in ("min", "max"):
-        aggregate = ExtremeAggregate(greatest=lower == "max")
-    elif lower == "collect":
-        aggregate = CollectAggregate()
-    elif lower in ("stdev", "stdevp"):
-        aggregate = DeviationAggregate(population=lower == "stdevp")
-    elif lower in ("percentilecont", "percentiledisc"):
-        aggregate = PercentileAggregate(continuous=lower == "percentilecont")
-    else:
-        aggregate = load_libraries().aggregate(name, distinct)
-    # The least and greatest of distinct values are those of all values.
-    if distinct and lower not in ("min", "max", "count(*)"):
+    definition = definition_of(name.lower())
+    aggregate = definition.make() if definition.make else load_libraries().aggregate(name, distinct)
+    if distinct and not definition.ignores_duplicates and name.lower() != "count(*)":
         return DistinctAggregate(aggregate)
     return aggregate

@@ -41,6 +41,7 @@ from rayft.graph.values.vector import IntArray, Kind, Vector
 
 __all__ = [
     "AverageAggregate",
+    "AverageOfMeansAggregate",
     "AverageOfSumsAggregate",
     "DeviationAggregate",
     "PartialSumAggregate",
@@ -342,8 +343,35 @@ class AverageOfSumsAggregate(AverageAggregate):
     ) -> None:
         assert isinstance(state, SumState)
         super().update(state, groups, group_count, arguments[:1])
+        counts, _ = present(arguments[1].data, arguments[0])
+        groups, sums = present(groups, arguments[0])
+        more = np.maximum(counts.astype(np.int64) - 1, 0)
         state.counts = grown(state.counts, group_count)
-        np.add.at(state.counts, groups, np.maximum(arguments[1].data - 1, 0))
+        np.add.at(state.counts, groups, more)
+        for row, value in enumerate(boxed(sums) if state.durations else ()):
+            if isinstance(value, Duration):
+                state.duration_counts[int(groups[row])] += int(more[row])
+
+
+class AverageOfMeansAggregate(AverageOfSumsAggregate):
+    """Like its base, with each sum's average as a third argument.
+
+    That takes the place of a sum of floats, which has lost digits and may have overflowed.
+    """
+
+    def update(
+        self, state: AggregateState, groups: IntArray, group_count: int, arguments: Sequence[Vector]
+    ) -> None:
+        sums, counts, means = arguments
+        counts = counts if counts.kind is Kind.INT else tighten(boxed(counts))
+        is_float = np.full(len(sums), sums.kind is Kind.FLOAT)
+        if sums.kind not in (Kind.FLOAT, Kind.INT):
+            is_float = np.array([type(each) is float for each in boxed(sums)], dtype=bool)
+        if len(rows := np.flatnonzero(~is_float & (counts.data > 0))):
+            super().update(state, groups[rows], group_count, [sums.take(rows), counts.take(rows)])
+        if len(rows := np.flatnonzero(is_float)):
+            weighted = [means.take(rows), counts.take(rows)]
+            AverageAggregate.update(self, state, groups[rows], group_count, weighted)
 
 
 class DeviationState(AggregateState):

@@ -36,6 +36,10 @@ from itertools import count
 from typing import Any, NamedTuple
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.aggregates import (
+    heeds_duplicates,
+    takes_weights,
+)
 from rayft.graph.cypher.algebra.columns import bound_by, read_for
 from rayft.graph.cypher.algebra.effects import is_random_step, steps
 from rayft.graph.cypher.algebra.properties import streams_in_order, work_of
@@ -45,12 +49,7 @@ from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
 from rayft.graph.cypher.rules.ends import ends
-from rayft.graph.cypher.rules.weighted_aggregates import (
-    heeds_duplicates,
-    measurable,
-    takes_weights,
-    with_weights,
-)
+from rayft.graph.cypher.rules.weighted_aggregates import measurable, with_weights
 from rayft.graph.cypher.syntax import (
     Binary,
     Case,

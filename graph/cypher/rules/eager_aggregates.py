@@ -12,19 +12,25 @@ count(DISTINCT g.id) AS n``::
                                                          Filter u.id = $id
                                                          NodeByLabelScan u:User {id: $id}
 
-``memoize.py`` then runs it once for each node (eager aggregation; Yan, Larson 1995). Counts, minima
-and maxima of several branches can be merged. Sums, averages and counts of distinct values need all
-rows of a group to have the same branch, so the branch's nodes must be among the keys.
+``memoize.py`` then runs it once for each node (eager aggregation; Yan, Larson 1995). Counts,
+minima, maxima and averages of several branches can be merged. Sums and aggregates of distinct
+values need all rows of a group to have the same branch, so the branch's nodes must be among the
+keys.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.aggregates import (
+    decomposed,
+)
 from rayft.graph.cypher.algebra.columns import argument_names, bound_by
 from rayft.graph.cypher.algebra.effects import is_random, writes
 from rayft.graph.cypher.algebra.properties import key_of
+from rayft.graph.cypher.functions.aggregates import definition_of
 from rayft.graph.cypher.plan.walk import chain_of, stacked, walk
 from rayft.graph.cypher.syntax import Binary, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
@@ -56,31 +62,43 @@ def _in_two_steps(plan: p.Aggregation, below: p.Plan, branch: list[p.Plan]) -> p
     if bound & free_variables(plan.keys) or not free_variables(plan.aggregates) <= bound:
         return None
     each = [replace(step, rows=step.rows / max(below.rows, 1.0)) for step in branch]
-    items = (*plan.aggregates, p.AggregateItem("", "count", (), False))
-    own = tuple(replace(item, name=f"{p.HIDDEN}eager{at}") for at, item in enumerate(items))
-    inner = p.Aggregation(stacked(each, p.Argument()), (), own)
+    inner = p.Aggregation(stacked(each, p.Argument()), (), plan.aggregates)
     seen, key = argument_names(inner, ()), key_of(below)
     if len(seen) != 1 or (key is not None and key <= seen) or is_random(plan) or writes(plan):
         return None
     # Two equal keys, such as 1 and 1.0, may differ. A column from which a step goes out has nodes.
     sources = {step.source for step in walk(inner) if isinstance(step, p.Expand)}
     is_same = seen <= sources and Variable(*seen) in dict(plan.keys).values()
-    merged = []
-    for item, part in zip(plan.aggregates, own, strict=False):
-        if (function := _merging(item, is_same)) is None:
-            return None
-        merged.append(p.AggregateItem(item.name, function, (Variable(part.name),), False))
+    own: list[p.AggregateItem] = []
+
+    def column_of(item: p.AggregateItem) -> Variable:
+        own.append(replace(item, name=f"{p.HIDDEN}eager{len(own)}"))
+        return Variable(own[-1].name)
+
+    merged = [new for item in plan.aggregates if (new := _merged(item, column_of, is_same))]
+    if len(merged) < len(plan.aggregates):
+        return None
+    found = column_of(p.AggregateItem("", "count", (), False))
+    inner = replace(inner, aggregates=tuple(own))
     names = tuple((item.name, int(Kind.OBJECT)) for item in own)
     row = f"{p.HIDDEN}row eager {len(walk(inner))}"  # any such subquery within it is smaller
     joined = p.Apply(below, inner, row, tuple(seen), names, rows=below.rows)
-    matched = p.Filter(joined, Binary(">", Variable(own[-1].name), Literal(0)), rows=below.rows)
+    matched = p.Filter(joined, Binary(">", found, Literal(0)), rows=below.rows)
     return replace(plan, input=matched, aggregates=tuple(merged))
 
 
-def _merging(item: p.AggregateItem, is_same: bool) -> str | None:
+def _merged(
+    item: p.AggregateItem, column_of: Callable[[p.AggregateItem], Variable], is_same: bool
+) -> p.AggregateItem | None:
     """The aggregate of the branches' results. ``is_same``: those of a group are all the same."""
-    if item.function in ("max", "min"):
-        return item.function
-    if not item.distinct and (item.function == "count" or (item.function == "sum" and is_same)):
-        return "sum"
-    return "max" if is_same and item.function in ("avg", "count", "sum") else None
+    definition = definition_of(item.function)
+    if not definition.partials or (item.function == "sum" and not is_same):
+        return None
+    if is_same and (item.distinct or item.function == "avg"):
+        return p.AggregateItem(item.name, "max", (column_of(item),), False)
+    if item.distinct and not definition.ignores_duplicates:
+        return None
+    merged = decomposed(item, column_of)
+    if merged.function != "avg_of_sums":
+        return merged
+    return replace(merged, function="avg_of_means", arguments=(*merged.arguments, column_of(item)))

@@ -16,19 +16,13 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.rules.weighted_aggregates import unless_null
+from rayft.graph.cypher.algebra.aggregates import (
+    decomposed,
+    takes_weights,
+)
 from rayft.graph.cypher.syntax import Expression, Variable
 
 __all__ = ["in_two_steps"]
-
-# The function of the parts, and the one that merges their results.
-_STEPS = {
-    "count": ("count", "sum"),
-    "max": ("max", "max"),
-    "min": ("min", "min"),
-    "sum": ("partial_sum", "sum"),
-}
-_AVERAGES = ("avg", "avg_of_sums")
 
 
 def in_two_steps(plan: p.Aggregation, gather: Callable[[p.Plan], p.Plan]) -> p.Aggregation:
@@ -41,27 +35,17 @@ def in_two_steps(plan: p.Aggregation, gather: Callable[[p.Plan], p.Plan]) -> p.A
         columns[name] = value
         return Variable(name)
 
-    def aggregated(function: str, *arguments: Expression) -> Variable:
-        partial.append(
-            p.AggregateItem(f"{p.HIDDEN}partial{len(partial)}", function, arguments, False)
-        )
+    def aggregated(item: p.AggregateItem) -> Variable:
+        function = "partial_sum" if item.function == "sum" else item.function
+        partial.append(replace(item, name=f"{p.HIDDEN}partial{len(partial)}", function=function))
         return Variable(partial[-1].name)
 
     def merged(item: p.AggregateItem) -> p.AggregateItem:
-        function, given = item.function, item.arguments
         if item.distinct or not is_reduced:
-            return replace(item, arguments=tuple(map(column, given)))
-        if function in _STEPS:
-            own, merging = _STEPS[function]
-            return replace(item, function=merging, arguments=(aggregated(own, *given),))
-        total = aggregated("partial_sum", *given[: 2 if function == "avg" else 1])
-        if len(given) == 1:
-            count = aggregated("count", *given)
-        else:
-            count = aggregated("sum", unless_null(*given))
-        return replace(item, function="avg_of_sums", arguments=(total, count))
+            return replace(item, arguments=tuple(map(column, item.arguments)))
+        return decomposed(item, aggregated)
 
-    is_reduced = all(i.distinct or i.function in (*_STEPS, *_AVERAGES) for i in plan.aggregates)
+    is_reduced = all(map(takes_weights, plan.aggregates))
     keys = tuple((name, column(value)) for name, value in plan.keys)
     aggregates = tuple(map(merged, plan.aggregates))
     items, below = tuple(columns.items()), plan.input

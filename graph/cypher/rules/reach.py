@@ -21,18 +21,19 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.aggregates import (
+    heeds_duplicates,
+)
 from rayft.graph.cypher.algebra.effects import is_row_wise, tells_duplicates_apart
 from rayft.graph.cypher.syntax import PathMode
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["IGNORE_DUPLICATES", "ignores_duplicates", "reach"]
+__all__ = ["ignores_duplicates", "reach"]
 
 # Trails of so few relationships, with bounds that differ by one at most, are enumerated.
 _SHORT_HOPS = 3
 # The search for trails that reach the lower bound recurses once for each of its relationships.
 _MINIMUM_MAX = 16
-# Aggregates that give the same for rows that come again.
-IGNORE_DUPLICATES = frozenset(("min", "max"))
 
 
 def reach(plan: p.Plan, duplicates: bool = True) -> p.Plan:
@@ -61,8 +62,7 @@ def reach(plan: p.Plan, duplicates: bool = True) -> p.Plan:
 def ignores_duplicates(plan: p.Plan) -> bool:
     """Whether a node gives the same for rows that come once as for rows that come again."""
     if isinstance(plan, p.Aggregation):
-        once = all(item.distinct or item.function in IGNORE_DUPLICATES for item in plan.aggregates)
-        return once and not tells_duplicates_apart(plan)
+        return not any(map(heeds_duplicates, plan.aggregates)) and not tells_duplicates_apart(plan)
     return isinstance(plan, p.Distinct)
 
 

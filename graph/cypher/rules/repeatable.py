@@ -15,14 +15,13 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.properties import keeps_order, key_behind, repeats_no_rows
+from rayft.graph.cypher.functions.aggregates import definition_of
 from rayft.graph.cypher.syntax import Direction
 
 __all__ = ["is_repeatable"]
 
 # These choose one of several equally good answers.
 _CHOOSING = (p.SelectPaths, p.ShortestPath)
-_EXACT = frozenset(("count", "max", "min", "percentilecont", "percentiledisc"))
-_SUMS = frozenset(("avg", "avg_of_sums", "sum"))
 
 # Rows that agree in such columns are equal. None: no such columns are known.
 _Key = frozenset[str] | None
@@ -65,9 +64,10 @@ def _order(step: Any) -> tuple[bool, _Key]:
 
 
 def _is_exact(item: p.AggregateItem, is_ordered: bool) -> bool:
-    if item.function in _SUMS:
-        return not item.distinct
-    return item.function in _EXACT or (is_ordered and item.function == "collect")
+    definition = definition_of(item.function)
+    if item.distinct and "sum" in definition.partials:
+        return False
+    return definition.ignores_order or (is_ordered and item.function == "collect")
 
 
 def _may_be_stored(below: p.Plan, keys: int) -> bool:

@@ -27,11 +27,13 @@ from math import prod
 from typing import Any
 
 from rayft.graph.cypher import plan as p
+from rayft.graph.cypher.algebra.aggregates import (
+    heeds_duplicates,
+)
 from rayft.graph.cypher.algebra.columns import bound_by
 from rayft.graph.cypher.algebra.effects import is_random, is_row_wise, steps
 from rayft.graph.cypher.algebra.properties import sorts
 from rayft.graph.cypher.plan.walk import chain_of
-from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
 from rayft.graph.cypher.syntax import Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 
@@ -46,7 +48,7 @@ def separate_aggregates(plan: p.Plan) -> p.Plan:
     """One aggregation for each set of variables that aggregates read, if all of them gain much."""
     if not isinstance(plan, p.Aggregation) or plan.input.rows < _ROWS_MIN:
         return plan
-    if not all(i.distinct or i.function in (*IGNORE_DUPLICATES, "count") for i in plan.aggregates):
+    if any(heeds_duplicates(item) and item.function != "count" for item in plan.aggregates):
         return plan
     keys = free_variables(tuple(key for _, key in plan.keys))
     groups: dict[frozenset[str], list[p.AggregateItem]] = {}

@@ -11,19 +11,17 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from rayft.graph.cypher import plan as p
-from rayft.graph.cypher.rules.reach import IGNORE_DUPLICATES
-from rayft.graph.cypher.syntax import Case, Expression, IsNull, Literal, Variable
+from rayft.graph.cypher.algebra.aggregates import (
+    decomposed,
+    heeds_duplicates,
+    unless_null,
+    weighted,
+)
+from rayft.graph.cypher.functions.aggregates import definition_of
+from rayft.graph.cypher.syntax import Expression, Literal, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 
-__all__ = ["heeds_duplicates", "measurable", "takes_weights", "unless_null", "with_weights"]
-
-
-def heeds_duplicates(item: p.AggregateItem) -> bool:
-    return not item.distinct and item.function not in IGNORE_DUPLICATES
-
-
-def takes_weights(item: p.AggregateItem) -> bool:
-    return item.function in ("count", "sum", "avg") or not heeds_duplicates(item)
+__all__ = ["measurable", "with_weights"]
 
 
 def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool) -> frozenset[str]:
@@ -36,7 +34,7 @@ def measurable(plan: p.Aggregation, pattern: p.CountedPattern, *, is_tree: bool)
         names = free_variables(item.arguments)
         subject = _subject(names, pattern)
         if is_tree:
-            fits = heeds_duplicates(item) or item.function in IGNORE_DUPLICATES
+            fits = heeds_duplicates(item) or definition_of(item.function).ignores_duplicates
         else:
             fits = heeds_duplicates(item) and subject not in pattern.nodes
         if fits and subject is not None:
@@ -63,7 +61,8 @@ def with_weights(
         pattern = rows.pattern
         hidden = {*pattern.nodes, *(link.relationship for link in pattern.links)} - {*rows.outputs}
 
-    def measured(function: str, value: Expression) -> Variable:
+    def measured(item: p.AggregateItem) -> Variable:
+        function, (value,) = item.function, item.arguments
         subject = _subject(free_variables(value), pattern)
         assert subject is not None, "only what is measurable is left out of the rows"
         measures.append(p.Measure(fresh(function), function, subject, value))
@@ -71,15 +70,10 @@ def with_weights(
 
     items = []
     for item in plan.aggregates:
-        function, given = item.function, item.arguments
-        if hidden.isdisjoint(free_variables(given)):
-            if weight is not None and heeds_duplicates(item):
-                function, given = _weighted(item, Variable(weight))
-        elif function == "avg":
-            function, given = "avg_of_sums", (measured("sum", *given), measured("count", *given))
+        if not hidden.isdisjoint(free_variables(item.arguments)):
+            items.append(decomposed(item, measured))
         else:
-            function, given = function.replace("count", "sum"), (measured(function, *given),)
-        items.append(replace(item, function=function, arguments=given))
+            items.append(item if weight is None else weighted(item, Variable(weight)))
     if measures:
         assert isinstance(rows, p.CountMatches)
         inner = p.Extend(rows.inner, tuple(map(_of_one_match, measures)), rows=rows.inner.rows)
@@ -87,17 +81,6 @@ def with_weights(
     return replace(plan, input=rows, aggregates=tuple(items))
 
 
-def _weighted(item: p.AggregateItem, weight: Variable) -> tuple[str, tuple[Expression, ...]]:
-    if item.function != "count":
-        return item.function, (*item.arguments, weight)
-    return "sum", (unless_null(item.arguments[0], weight) if item.arguments else weight,)
-
-
 def _of_one_match(measure: p.Measure) -> tuple[str, Expression]:
     is_count = measure.function == "count"
     return measure.name, unless_null(measure.value, Literal(1)) if is_count else measure.value
-
-
-def unless_null(value: Expression, number: Expression) -> Expression:
-    """An expression for ``number``, or for 0 where ``value`` is null."""
-    return Case(None, ((IsNull(value, False), Literal(0)),), number)

@@ -157,3 +157,19 @@ def test_an_estimate_does_not_depend_on_hidden_values():
         view = RestrictedRoot(BlockStore().reopened(graph.root), rights)
         found.add(Sample(view).values("node", "A", "k"))
     assert len(found) == 1
+
+
+@pytest.mark.parametrize(
+    "value", ["i", "0.1", "1e308", "4611686018427387904", "[1, 1.0][i % 2]", "duration({days: i})"]
+)
+def test_the_averages_of_several_branches_merge_exactly(value):
+    graph = Graph(
+        "CREATE (a:A), (b:A) WITH * UNWIND [0, 1, 3, 7] AS n CREATE (a)-[:R]->(c)<-[:R]-(b)"
+        f" FOREACH (i IN range(1, n) | CREATE (c)-[:S]->({{v: {value}}}))"
+    )
+    text = "MATCH (a:A)-[:R]->(c) OPTIONAL MATCH (c)-[:S]->(o) @ WITH a, avg(o.v) AS v RETURN v"
+    listed = graph.column(text.replace("@", "WITH * SKIP 0"))
+    graph.engine, text = Engine(), text.replace("@", "")
+    with always_memoizing():
+        assert "avg_of_means" in str(graph.result(f"EXPLAIN {text}").plan)
+        assert graph.column(text) == listed

@@ -1,0 +1,55 @@
+"""An aggregate over rows that stand for many, and an aggregate in two steps.
+
+Both follow from the ``Definition`` of its function (``functions/aggregates.py``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from rayft.graph.cypher.functions.aggregates import definition_of
+from rayft.graph.cypher.plan import AggregateItem
+from rayft.graph.cypher.syntax import Case, Expression, IsNull, Literal
+
+__all__ = ["decomposed", "heeds_duplicates", "takes_weights", "unless_null", "weighted"]
+
+
+def heeds_duplicates(item: AggregateItem) -> bool:
+    return not item.distinct and not definition_of(item.function).ignores_duplicates
+
+
+def takes_weights(item: AggregateItem) -> bool:
+    """Whether an aggregate does without a row for each duplicate."""
+    return item.distinct or bool(definition_of(item.function).partials)
+
+
+def weighted(item: AggregateItem, weight: Expression) -> AggregateItem:
+    """The aggregate for rows that each stand for ``weight`` rows."""
+    given = item.arguments
+    if not heeds_duplicates(item):
+        return item
+    if item.function != "count":
+        return replace(item, arguments=(*given, weight))
+    counted = unless_null(given[0], weight) if given else weight
+    return replace(item, function="sum", arguments=(counted,))
+
+
+def decomposed(
+    item: AggregateItem, column_of: Callable[[AggregateItem], Expression]
+) -> AggregateItem:
+    """The aggregate that merges partial ones, each of which ``column_of`` has to provide."""
+    definition, given = definition_of(item.function), item.arguments
+    if item.function == definition.merge and len(given) == len(definition.partials):
+        # Its arguments are partial results already.
+        functions = [definition_of(function).merge for function in definition.partials]
+        parts = [AggregateItem("", f, (v,), False) for f, v in zip(functions, given, strict=True)]
+    else:
+        parts = [AggregateItem("", function, given[:1], False) for function in definition.partials]
+        parts = [weighted(part, given[1]) for part in parts] if given[1:] else parts
+    return AggregateItem(item.name, definition.merge, tuple(map(column_of, parts)), False)
+
+
+def unless_null(value: Expression, number: Expression) -> Expression:
+    """An expression for ``number``, or for 0 where ``value`` is null."""
+    return Case(None, ((IsNull(value, False), Literal(0)),), number)
