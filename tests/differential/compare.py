@@ -37,6 +37,7 @@ from rayft.graph.cypher.rules import (
     separate_aggregates,
     stages,
     top_below_joins,
+    unrolling,
 )
 from rayft.graph.cypher.statements import prepared
 from rayft.graph.cypher.syntax.trees import conjuncts
@@ -166,6 +167,7 @@ def always_counting(*, tiny: bool = False) -> Iterator[None]:
             patch.multiple(count_matches, _FIXED_ROWS=0, _FEW_SOURCES=0, _MEASURED_ROWS=0)
         )
         stack.enter_context(patch.multiple(separate_aggregates, _ROWS_MIN=0, _GAIN_MIN=0))
+        stack.enter_context(patch.object(unrolling, "_PATHS_MIN", 0))
         if tiny:
             stack.enter_context(patch.object(room, "_ENTRIES_MAX", 3))
             stack.enter_context(patch.object(operator, "_BATCH_BYTES_MAX", 200))

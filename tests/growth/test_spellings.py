@@ -145,6 +145,10 @@ _FRIENDS = "OPTIONAL MATCH (p)-[:K]->()-[:K]->(f) WITH p, count(DISTINCT f.age) 
             "MATCH (c:C)<--(o) WITH c, avg(o.age) AS n MATCH (c)<--(p) RETURN p.id, n",
             f"{_LIVES} OPTIONAL MATCH (c)<-[:IN]-(o) RETURN p.id, avg(o.age)",
         ),
+        (
+            "RETURN COUNT { (:P)-[:K*2]->() } + COUNT { (:P)-[:K*3]->() }",
+            "MATCH (:P)-[:K*2..3]->(b) RETURN count(b)",
+        ),
         *(
             (
                 f"MATCH {_RISING} WHERE q.at < r.at < s.at < t.at < u.at RETURN count(*)",

@@ -49,6 +49,7 @@ from rayft.graph.cypher.planner.context import Statistics
 from rayft.graph.cypher.planner.matching.pattern_graph import flipped
 from rayft.graph.cypher.rules.counted_patterns import Gathered, only_narrows
 from rayft.graph.cypher.rules.ends import ends
+from rayft.graph.cypher.rules.unrolling import unrolled
 from rayft.graph.cypher.rules.weighted_aggregates import measurable, with_weights
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -95,7 +96,14 @@ _PASSING = (
     p.SemiApply,
 )
 # The steps whose variables are never null.
-_MATCHING = (p.BuildPath, p.Expand, p.IndexSeek, p.NodeLabelScan, p.RelationshipScan)
+_MATCHING = (
+    p.BuildPath,
+    p.Expand,
+    p.IndexSeek,
+    p.NodeLabelScan,
+    p.RelationshipScan,
+    p.VariableExpand,
+)
 
 
 def count_matches(plan: p.Plan, statistics: Statistics) -> p.Plan:
@@ -178,7 +186,9 @@ class _Rewriter:
                 new = replace(plan, input=rows.plan)
             else:
                 plain = self._with_plain_counts(plan)
-                rows = self._weighted(plain.input, read_for(plain, ()), counts, place, plain)
+                needed = read_for(plain, ())
+                summed = self._by_length(plain.input, needed, place) if counts else None
+                rows = summed or self._weighted(plain.input, needed, counts, place, plain)
                 new = with_weights(plain, rows.plan, rows.weight, self._fresh)
             if place.rows or _helps_few_rows(rows, new):
                 return new
@@ -218,7 +228,9 @@ class _Rewriter:
         inside = place.inside(step)._replace(is_inner=True)
         mode = step.mode if isinstance(step, p.RollUp) else "exists"
         if mode != "collect":
-            inner, weight = self._weighted(step.inner, frozenset(), mode == "count", inside)
+            counts = mode == "count"
+            summed = self._by_length(step.inner, frozenset(), inside) if counts else None
+            inner, weight = summed or self._weighted(step.inner, frozenset(), counts, inside)
             if isinstance(inner, p.Degree) and isinstance(inner.input, p.Argument):
                 return _of_degree(step, replace(inner, input=below, rows=step.rows))
             if isinstance(step, p.RollUp) and mode == "count":
@@ -226,6 +238,19 @@ class _Rewriter:
             if not _stops_sooner(step.inner, inner):
                 return replace(step, input=below, inner=inner)
         return replace(step, input=below, inner=self.visit(step.inner, inside))
+
+    def _by_length(self, top: p.Plan, needed: Names, place: _Place) -> _Rows | None:
+        """The weighted rows of each length of an expansion, if the longest can be counted."""
+        plans = unrolled(top, self._fresh) if place.rows and len(needed) < p.OUTPUTS_MAX else []
+        found = [self._weighted(plan, needed, True, place) for plan in plans]
+        if not found or p.CountMatches not in map(type, steps(found[-1].plan)):
+            return None
+        weight = self._fresh("matches")
+        parts = tuple(
+            p.Extend(plan, ((weight, Variable(own) if own else Literal(1)),), rows=plan.rows)
+            for plan, own in found
+        )
+        return _Rows(p.Union(parts, (*sorted(needed), weight), rows=parts[-1].rows), weight)
 
     def _weighted(
         self,

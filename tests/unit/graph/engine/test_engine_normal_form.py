@@ -13,7 +13,7 @@ from rayft.graph.errors import GraphError
 from rayft.graph.privileges import Restrictions, privileges
 from rayft.graph.restricted.view import RestrictedRoot
 from tests.block_store import BlockStore
-from tests.differential.compare import always_memoizing
+from tests.differential.compare import always_counting, always_memoizing
 
 
 @pytest.fixture
@@ -173,3 +173,25 @@ def test_the_averages_of_several_branches_merge_exactly(value):
     with always_memoizing():
         assert "avg_of_means" in str(graph.result(f"EXPLAIN {text}").plan)
         assert graph.column(text) == listed
+
+
+@pytest.mark.parametrize("step", ["-[*1..2]->", "-[*2..3]-", "<-[:R*..3]-"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        "MATCH (a)@(b) RETURN count(b)",
+        "MATCH (a)@(b) WHERE b.k > 0 RETURN a.k, count(*), avg(a.k)",
+        "MATCH (a)@(b) RETURN b.k, count(DISTINCT b), sum(b.k)",
+        "MATCH (a) RETURN a.k, COUNT { (a)@() }",
+        "MATCH (a) CALL (a) { MATCH (a)@() RETURN count(*) AS n } RETURN a.k, n",
+    ],
+)
+def test_each_length_is_counted_with_loops_and_parallel_relationships(step, text):
+    graph = Graph(
+        "CREATE (a {k: 0})-[:R]->(b {k: 1})-[:R]->(b)-[:R]->(a)-[:R]->(b)-[:S]->({k: 2}), ({k: 3})"
+    )
+    listed = graph.run(text := text.replace("@", step))
+    graph.engine = Engine()
+    with always_counting():
+        assert "Union" in str(graph.result(f"EXPLAIN {text}").plan)
+        assert sorted(graph.run(text)) == sorted(listed)
