@@ -48,6 +48,13 @@ class ScriptDatabase(Database, Protocol):
     def transact(self, name: str, work: Callable[[Any], None]) -> None: ...
 
 
+class _Batch(bytes):
+    """Bytes with a short text. The driver formats all parameters for its log, even if it is off."""
+
+    def __repr__(self) -> str:
+        return f"<{len(self)} bytes>"
+
+
 class Cluster:
     """Runs an import's statements on a cluster, retrying each until its outcome is known."""
 
@@ -68,6 +75,7 @@ class Cluster:
             ImportStopped: no answer in time.
         """
         query = neo4j.Query(text, metadata=_metadata(name))
+        parameters = {k: _Batch(v) if type(v) is bytes else v for k, v in parameters.items()}
 
         def work(session: neo4j.Session) -> list[list[Any]]:
             result = session.run(query, parameters)
