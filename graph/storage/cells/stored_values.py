@@ -34,7 +34,7 @@ from rayft.graph.storage.base.nested_values import nested_bytes
 from rayft.graph.storage.base.value_codec import decode_value, encode_value
 from rayft.graph.values.vector import BoolArray, IntArray
 
-__all__ = ["DECODED", "PAGE_VALUES_MAX", "Page", "StoredValues", "encode_page"]
+__all__ = ["DECODED", "PAGE_VALUES_MAX", "Page", "StoredValues", "encode_page", "page_of_records"]
 
 ObjectArray = npt.NDArray[Any]
 
@@ -78,6 +78,13 @@ def encode_page(values: list[Any]) -> tuple[bytes, int]:
             break
     offsets = np.array([0, *accumulate(map(len, parts))], dtype="<u4").tobytes()
     return b"".join([offsets, kinds, *parts]), len(parts)
+
+
+def page_of_records(records: npt.NDArray[np.uint8]) -> tuple[bytes, int]:
+    """Like ``encode_page``, for short values whose bytes are the rows of a matrix."""
+    count, width = records.shape
+    offsets = (width * np.arange(count + 1)).astype("<u4")
+    return offsets.tobytes() + bytes([_ENCODED]) * count + records.tobytes(), count
 
 
 def _encoded(value: Any) -> tuple[int, bytes]:

@@ -46,7 +46,7 @@ from rayft.graph.values.temporal.vector_fields import is_ordinary
 from rayft.graph.values.temporal.zone_offsets import local_offsets
 from rayft.graph.values.vector import BoolArray, IntArray, Vector
 
-__all__ = ["add_temporals", "decoded_cells", "encoded_cells", "temporal_cells"]
+__all__ = ["add_temporals", "decoded_cells", "encoded_cells", "known_records", "temporal_cells"]
 
 Bytes = npt.NDArray[np.uint8]
 
@@ -79,8 +79,19 @@ def temporal_cells(heap: Heap, numbers: IntArray) -> TemporalVector | None:
     records = None if type is None else _records(heap, np.where(present, numbers, some))
     if type is None or records is None:
         return None
-    objects = heap.values.take(numbers) if isinstance(heap.values, np.ndarray) else None
-    return _of_records(type, records, present, objects)
+    objects = heap.values  # the numbers may be a view of cells, which a write changes
+    source = (objects, numbers.copy()) if isinstance(objects, np.ndarray) else None
+    return _of_records(type, records, present, source)
+
+
+def known_records(heap: Heap, start: int, stop: int) -> Bytes | None:
+    """The bytes of consecutive values, if the heap has kept them all and they are of one length."""
+    if (kept := heap.records) is None or start < kept[0]:
+        return None
+    rows = slice(start - kept[0], stop - kept[0])
+    lengths = kept[2][rows].copy()
+    is_even = len(lengths) == stop - start and lengths[0] and (lengths == lengths[0]).all()
+    return kept[1][rows, : lengths[0]] if is_even else None
 
 
 def encoded_cells(vector: Vector) -> bytes | None:
@@ -153,7 +164,10 @@ def decoded_cells(data: bytes, start: int, count: int) -> tuple[TemporalVector, 
 
 
 def _of_records(
-    type: TemporalType, records: Bytes, present: BoolArray, objects: ObjectArray | None = None
+    type: TemporalType,
+    records: Bytes,
+    present: BoolArray,
+    source: tuple[ObjectArray, IntArray] | None = None,
 ) -> TemporalVector | None:
     if (records[:, 0] != records[0, 0]).any():
         return None
@@ -169,7 +183,7 @@ def _of_records(
     zones = (None,) if records.shape[1] == start else _zones(type, records, start, cells)
     if zones is None:
         return None
-    return TemporalVector(type, cells, None if present.all() else present, zones, objects)
+    return TemporalVector(type, cells, None if present.all() else present, zones, source=source)
 
 
 def _zones(

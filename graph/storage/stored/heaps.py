@@ -15,7 +15,13 @@ from rayft.graph.storage.base.blocks import Block, Directory, Listing, Sink, Sou
 from rayft.graph.storage.cells.hashes import BLOCK_ENTRIES, Entries, HashRun, entries_of
 from rayft.graph.storage.cells.heap import Heap, HeapBlocks
 from rayft.graph.storage.cells.portions import peeked
-from rayft.graph.storage.cells.stored_values import PAGE_VALUES_MAX, Page, encode_page
+from rayft.graph.storage.cells.stored_values import (
+    PAGE_VALUES_MAX,
+    Page,
+    encode_page,
+    page_of_records,
+)
+from rayft.graph.storage.cells.temporal_cells import known_records
 
 __all__ = ["adopt_heap", "open_heap", "write_heap"]
 
@@ -63,7 +69,11 @@ def _write_pages(
         yield
     first, step = HeapBlocks(tuple(pages)).count, PAGE_VALUES_MAX
     while first < count:
-        data, taken = encode_page(heap.peek(np.arange(first, min(first + step, count))).tolist())
+        stop = min(first + step, count)
+        if (records := known_records(heap, first, stop)) is not None:
+            data, taken = page_of_records(records)
+        else:
+            data, taken = encode_page(heap.peek(np.arange(first, stop)).tolist())
         pages.append(Page(Block(put(sink, data)), first, taken, len(data)))
         first, step = first + taken, min(2 * taken, PAGE_VALUES_MAX)
         yield

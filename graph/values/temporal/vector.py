@@ -68,9 +68,12 @@ class TemporalType(IntEnum):
 
 
 class TemporalVector(Vector):
-    """Temporal values of one type. ``present`` is false for nulls, and None if there are none."""
+    """Temporal values of one type. ``present`` is false for nulls, and None if there are none.
 
-    __slots__ = ("_objects", "cells", "present", "type", "zones")
+    ``source`` has an array in which their objects exist already, and the place of each.
+    """
+
+    __slots__ = ("_objects", "_source", "cells", "present", "type", "zones")
 
     def __init__(
         self,
@@ -79,17 +82,24 @@ class TemporalVector(Vector):
         present: BoolArray | None = None,
         zones: tuple[tzinfo | None, ...] = (None,),
         objects: npt.NDArray[Any] | None = None,
+        source: tuple[npt.NDArray[Any], IntArray] | None = None,
     ) -> None:
         self.kind, self.valid = Kind.OBJECT, None
         self.type = type
         self.cells = cells
         self.present = present
         self.zones = zones
-        self._objects = objects
+        self._objects, self._source = objects, source
+
+    def _existing(self) -> npt.NDArray[Any] | None:
+        """The objects, if none has to be made."""
+        if self._objects is None and self._source is not None:
+            self._objects = self._source[0].take(self._source[1])
+        return self._objects
 
     @property
     def data(self) -> npt.NDArray[Any]:  # type: ignore[override]  # no vector is ever changed
-        if self._objects is None:
+        if (objects := self._existing()) is None:
             objects = np.empty(len(self.cells), dtype=object)
             rows = np.flatnonzero(~self.null_mask())
             for start in range(0, len(rows), _MADE_AT_ONCE):
@@ -100,7 +110,7 @@ class TemporalVector(Vector):
                 made = np.fromiter(self._made(*cells[is_new].T.tolist()), object)
                 objects[some] = made.take(is_new.cumsum() - 1)
             self._objects = objects
-        return self._objects
+        return objects
 
     def _made(self, *columns: Sequence[int]) -> Iterator[Any]:
         """The object for each row of the four columns of some cells."""
@@ -122,13 +132,14 @@ class TemporalVector(Vector):
 
     def take(self, rows: Any) -> TemporalVector:
         present = None if self.present is None else self.present[rows]
-        objects = None if self._objects is None else self._objects[rows]
+        source = self._source and (self._source[0], self._source[1][rows])
+        objects = None if source or self._objects is None else self._objects[rows]
         if isinstance(rows, np.ndarray) and rows.dtype == np.int64 and self.cells.flags.forc:
             by_rows = self.cells.flags.c_contiguous  # ``take`` is faster than an index of rows
             cells = self.cells.take(rows, 0) if by_rows else self.cells.T.take(rows, 1).T
         else:
             cells = self.cells[rows]
-        return TemporalVector(self.type, cells, present, self.zones, objects)
+        return TemporalVector(self.type, cells, present, self.zones, objects, source)
 
     def slice(self, start: int, stop: int) -> TemporalVector:
         return self.take(np.s_[start:stop])
@@ -154,9 +165,14 @@ class TemporalVector(Vector):
             )
             zones = tuple(places)
         nulls = np.concatenate([vector.null_mask() for vector in alike])
-        made = [vector._objects for vector in alike if vector._objects is not None]
-        objects = np.concatenate(made) if len(made) == len(alike) else None
-        return TemporalVector(self.type, cells, ~nulls if nulls.any() else None, zones, objects)
+        joined = TemporalVector(self.type, cells, ~nulls if nulls.any() else None, zones)
+        sources = [vector._source for vector in alike if vector._source]
+        if len(sources) == len(alike) and all(array is sources[0][0] for array, _ in sources):
+            joined._source = sources[0][0], np.concatenate([places for _, places in sources])
+        else:
+            made = [objects for vector in alike if (objects := vector._existing()) is not None]
+            joined._objects = np.concatenate(made) if len(made) == len(alike) else None
+        return joined
 
 
 @lru_cache(maxsize=16_384)
