@@ -7,6 +7,8 @@ the class filters, groups and sorts by ``codes`` instead. Code 0 stands for null
 
 from __future__ import annotations
 
+import itertools
+from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any
 
@@ -127,9 +129,9 @@ def coded_texts(texts: list[str]) -> Vector:
     """Strings as a vector, which has codes if they are many and the first ones repeat."""
     if len(texts) < CODED_ROWS_MIN or 2 * len(set(texts[:CODED_ROWS_MIN])) > CODED_ROWS_MIN:
         return Vector.objects(texts, Kind.STRING)
-    places = {text: place for place, text in enumerate(dict.fromkeys(texts))}
-    distinct = TextList().add(Vector.objects(list(places), Kind.STRING))
-    return distinct.take(np.fromiter(map(places.__getitem__, texts), np.int64, len(texts)))
+    places: defaultdict[str, int] = defaultdict(itertools.count().__next__)
+    codes = np.fromiter(map(places.__getitem__, texts), np.int64, len(texts))
+    return TextList().add(Vector.objects(list(places), Kind.STRING)).take(codes)
 
 
 def distinct_codes(codes: IntArray) -> tuple[IntArray, IntArray]:

@@ -99,7 +99,9 @@ def splits(context: Context, arguments: Sequence[Vector], length: int) -> Vector
         return None
     context.budget.expect(_PART_BYTES * total)
     # A longer delimiter could be found across the end of a text.
-    texts = [mark.join(texts)] if len(mark) == 1 else texts
-    parts = coded_texts(list(chain.from_iterable(map(str.split, texts, itertools.repeat(mark)))))
+    if len(mark) == 1:
+        parts = coded_texts(mark.join(texts).split(mark))
+    else:
+        parts = coded_texts([*chain.from_iterable(map(str.split, texts, itertools.repeat(mark)))])
     lists = ListVector.of_elements(sizes, parts, ~nulls if nulls.any() else None)
     return counted_lists(lists, context)

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 import numpy as np
 
-from rayft.graph.storage.base.distinct import spans
+from rayft.graph.storage.base.distinct import numbered, spans
 from rayft.graph.storage.cells.bitmaps import Bitmap
 from rayft.graph.storage.cells.chunked import CHUNK_BITS, Epoch, Piece
 from rayft.graph.storage.cells.sparse_cells import SparseCells
@@ -69,13 +69,20 @@ class Labels(CellTable[Bitmap]):
         (dense, _), *others = self._dense_groups(ids)
         if others or len(dense) > _LABEL_BITS or next(self.sparse.rows(ids), None):
             return self._sets_of_cells(ids, texts)
+        if not len(ids):
+            return ids, []
+        masks = [self.arrays[label].mask(ids) for label in dense]
+        masks = [mask for mask in masks if 0 < np.count_nonzero(mask) < len(ids)]
         bits: IntArray = np.zeros(len(ids), dtype=np.int64)
-        for label in dense:
-            bits = 2 * bits + self.arrays[label].mask(ids)
-        if len(ids) and not np.count_nonzero(bits := bits - bits[0]):
+        if not masks:
             return bits, [self.of_one(ids.item(0), texts)]
-        _, first, numbers = np.unique(bits, return_index=True, return_inverse=True)
-        return numbers, [self.of_one(node, texts) for node in ids[first].tolist()]
+        for mask in masks:
+            bits += bits
+            bits += mask
+        found, numbers = numbered(bits)
+        examples = np.empty_like(found)
+        examples[numbers] = ids
+        return numbers, [self.of_one(node, texts) for node in examples.tolist()]
 
     def _sets_of_cells(
         self, ids: IntArray, texts: Sequence[str]
