@@ -16,6 +16,7 @@ from rayft.graph.cypher.syntax.variables import descendants, free_variables
 
 __all__ = [
     "ANY",
+    "COMPARISONS",
     "ENTITIES",
     "NODE",
     "RELATIONSHIP",
@@ -34,7 +35,7 @@ NODE, RELATIONSHIP, PATH = "node", "relationship", "path"
 ENTITIES = (NODE, RELATIONSHIP)
 Types = Mapping[str, str]  # of variables
 
-_COMPARISONS = frozenset(
+COMPARISONS = frozenset(
     ("=", "<>", "<", "<=", ">", ">=", "IN", "STARTS_WITH", "ENDS_WITH", "CONTAINS")
 )
 _SIGNATURES: dict[tuple[str | None, ...], str] = {
@@ -109,7 +110,7 @@ def _is_test(value: s.Expression, types: Types) -> bool:
     match value:
         case s.Binary(operator="AND" | "OR" | "XOR"):
             return is_condition(value.left, types) and is_condition(value.right, types)
-        case s.Binary() if value.operator in _COMPARISONS:
+        case s.Binary() if value.operator in COMPARISONS:
             return _are_comparable((value.left, value.right), types)
         case s.Comparison():
             return _are_comparable(value.operands, types)

@@ -15,18 +15,14 @@ from typing import Any
 from rayft.graph.cypher import plan as p
 from rayft.graph.cypher.algebra.effects import is_random
 from rayft.graph.cypher.planner.context import Statistics
-from rayft.graph.cypher.syntax import Direction, Expression, HasLabels, Variable
+from rayft.graph.cypher.planner.matching.pattern_graph import flipped
+from rayft.graph.cypher.syntax import Expression, HasLabels, Variable
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["beginning_at"]
 
 # The least number of expected matches for each node or relationship of the new beginning.
 _MATCHES_MIN = 0.125
-_OPPOSITE = {
-    Direction.OUT: Direction.IN,
-    Direction.IN: Direction.OUT,
-    Direction.BOTH: Direction.BOTH,
-}
 
 
 def beginning_at(
@@ -133,7 +129,7 @@ def _followed(
         plan = step = replace(edge, input=plan, distinct_from=others, rows=edges[-1].rows)
         if edge.source not in bound:
             assert edge.target is not None
-            direction = _OPPOSITE[edge.direction]
+            direction = flipped(edge.direction)
             plan = replace(step, source=edge.target, target=edge.source, direction=direction)
         done.append(edge)
         bound.update(_names(edge))

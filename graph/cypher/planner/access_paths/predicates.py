@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from functools import partial, reduce
 
-from rayft.graph.cypher.algebra.effects import is_random
+from rayft.graph.cypher.algebra.types import COMPARISONS, is_constant
 from rayft.graph.cypher.planner.context import as_existence
 from rayft.graph.cypher.syntax import (
     Binary,
@@ -28,14 +28,11 @@ from rayft.graph.cypher.syntax import (
     Unary,
     Variable,
 )
-from rayft.graph.cypher.syntax.trees import PATTERNS, conjuncts, is_aggregate, walk
+from rayft.graph.cypher.syntax.trees import conjuncts
 from rayft.graph.cypher.syntax.variables import free_variables
 
 __all__ = ["cannot_fail", "disjuncts", "factors", "members_of"]
 
-_COMPARISONS = frozenset(
-    ("=", "<>", "<", "<=", ">", ">=", "IN", "STARTS_WITH", "ENDS_WITH", "CONTAINS")
-)
 _CONNECTIVES = frozenset(("AND", "OR", "XOR"))
 # A longer list of properties is not made a tree of ORs, which would be as deep.
 _PROPERTIES_MAX = 8
@@ -54,16 +51,12 @@ def cannot_fail(test: Expression) -> bool:
     if test.operator in _CONNECTIVES:
         return cannot_fail(test.left) and cannot_fail(test.right)
     sides = (test.left, test.right)
-    return test.operator in _COMPARISONS and all(map(_is_operand, sides))
+    return test.operator in COMPARISONS and all(map(_is_operand, sides))
 
 
 def _is_operand(value: Expression) -> bool:
     """Whether a value is a variable, its property, or the same for all rows."""
-    if isinstance(value, Variable) or _property(value):
-        return True
-    parts = list(walk(value))
-    varies = any(isinstance(part, (Variable, *PATTERNS)) or is_aggregate(part) for part in parts)
-    return not varies and not is_random(value)
+    return isinstance(value, Variable) or _property(value) or is_constant(value)
 
 
 def members_of(value: Expression) -> Expression:

@@ -18,9 +18,9 @@ from dataclasses import replace
 from typing import Any
 
 from rayft.graph.cypher.algebra.effects import has_state
+from rayft.graph.cypher.algebra.relations import only_reads
 from rayft.graph.cypher.planner.access_paths.predicates import cannot_fail
 from rayft.graph.cypher.syntax import (
-    CallSubquery,
     Clause,
     Expression,
     Literal,
@@ -31,8 +31,6 @@ from rayft.graph.cypher.syntax import (
     PatternPredicate,
     Property,
     RelationshipPattern,
-    Return,
-    Unwind,
     Variable,
     With,
 )
@@ -121,7 +119,7 @@ def _earliest(
                 found = earlier, moved
         if isinstance(clause, With):
             moved = _before_projection(clause, moved, own=earlier == place)
-        if moved is None or not _only_reads(clause):
+        if moved is None or not only_reads(clause) or has_state(clause):
             break
     return found
 
@@ -148,13 +146,6 @@ def _before_projection(clause: With, test: Expression, *, own: bool) -> Expressi
         test, lambda node: values.get(node.name, node) if isinstance(node, Variable) else None
     )
     return moved if cannot_fail(moved) else None
-
-
-def _only_reads(clause: Clause) -> bool:
-    if isinstance(clause, CallSubquery):
-        inside = [each for part in clause.query.parts for each in part.clauses]
-        return clause.transactions is None and all(map(_only_reads, inside))
-    return isinstance(clause, (Match, With, Unwind, Return)) and not has_state(clause)
 
 
 def _is_match(clause: Clause) -> bool:

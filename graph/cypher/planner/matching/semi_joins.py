@@ -14,7 +14,8 @@ from dataclasses import replace
 from operator import itemgetter
 
 from rayft.graph.cypher.algebra.effects import is_random
-from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan, children
+from rayft.graph.cypher.plan import Apply, Argument, Distinct, Filter, Plan
+from rayft.graph.cypher.plan.walk import walk
 from rayft.graph.cypher.planner.access_paths.access import best_access
 from rayft.graph.cypher.planner.access_paths.disjunctions import union_of
 from rayft.graph.cypher.planner.access_paths.indexes import AccessPath
@@ -91,7 +92,8 @@ def _through_one(
     def make(plan: Plan, rows: float) -> Plan:
         return replace(applied, input=plan, rows=rows)
 
-    return AccessPath(variable, inner.rows, True, (), make), _all_rows(inner)
+    work = sum(step.rows for step in walk(inner) if not isinstance(step, Filter))
+    return AccessPath(variable, inner.rows, True, (), make), work
 
 
 def _required(predicate: Expression) -> tuple[tuple[PathPattern, ...], Expression | None] | None:
@@ -103,12 +105,3 @@ def _required(predicate: Expression) -> tuple[tuple[PathPattern, ...], Expressio
         if isinstance(listed, PatternComprehension):
             return (listed.pattern,), listed.predicate
     return None
-
-
-def _all_rows(plan: Plan) -> float:
-    total, stack = 0.0, [plan]
-    while stack:
-        node = stack.pop()
-        total += 0.0 if isinstance(node, Filter) else node.rows
-        stack.extend(children(node))
-    return total
