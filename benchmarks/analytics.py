@@ -5,8 +5,8 @@
     python benchmarks/analytics.py --cores [--scale 1]
 
 Each engine loads the Parquet files of ``social_network.py`` in a process of its own, and answers
-each statement three times. The best elapsed time counts, and the answers must be equal. Rayft then
-makes a small write, and answers once more. This needs Linux.
+each statement three times. The first and the best elapsed time count, and the answers must be
+equal. Rayft then makes a small write, and answers once more. This needs Linux.
 
 With ``--cores``, Rayft answers on one core and on all in turns, in process and as a server.
 The mean gain is that of the statements which take over half a second on one core. It also times a
@@ -69,6 +69,7 @@ class Timing(NamedTuple):
     peak_mib: int
     rows: Any = None
     after_write_seconds: float = 0.0
+    first_seconds: float = 0.0
 
 
 def fill(db: Any, job: Job) -> None:
@@ -121,7 +122,7 @@ def peak_mib() -> int:
 
 def measure(load: Callable[[Job], Ask], job: Job) -> dict[str, Timing]:
     seconds, ask = timed(partial(load, job))
-    timings = {"load": Timing(seconds, peak_mib())}
+    timings = {"load": Timing(seconds, peak_mib(), first_seconds=seconds)}
     for name, text in STATEMENTS.items():
         runs = [timed(partial(ask, text)) for _ in range(ROUNDS)]
         after_write = 0.0
@@ -129,7 +130,8 @@ def measure(load: Callable[[Job], Ask], job: Job) -> dict[str, Timing]:
             ask(SMALL_WRITE)
             after_write = timed(partial(ask, text))[0]
             ask(UNDO)
-        timings[name] = Timing(min(run[0] for run in runs), peak_mib(), runs[0][1], after_write)
+        first, rows = runs[0]
+        timings[name] = Timing(min(run[0] for run in runs), peak_mib(), rows, after_write, first)
     return timings
 
 
@@ -139,17 +141,21 @@ def in_new_process(call: Callable[..., T], *arguments: Any) -> T:
 
 
 def report(ours: dict[str, Timing], theirs: dict[str, Timing]) -> None:
-    print("| | Rayft, ms | after a small write | Ladybug, ms | ratio |\n|---|---:|---:|---:|---:|")
+    print("| ms | Rayft, first | best | after a small write | Ladybug, first | best |")
+    print("|---|---:|---:|---:|---:|---:|")
     for name, own in ours.items():
-        cells = [f"`{name}`", f"{own.seconds * 1000:,.0f}"]
-        cells.append(f"{own.after_write_seconds * 1000:,.0f}" if name in STATEMENTS else "")
+        is_repeated = name in STATEMENTS
+        times = [own.first_seconds, own.seconds * is_repeated, own.after_write_seconds]
         if peer := theirs.get(name):
             assert own.rows == peer.rows, f"{name}: {own.rows} here, {peer.rows} there"
-            cells += [f"{peer.seconds * 1000:,.0f}", f"{own.seconds / peer.seconds:.2f}"]
-        print(f"| {' | '.join(cells)} |")
+            times += [peer.first_seconds, peer.seconds * is_repeated]
+        cells = (f"{seconds * 1000:,.0f}" if seconds else "" for seconds in times)
+        print(f"| `{name}` | {' | '.join(cells)} |")
     if theirs:
-        mean = statistics.geometric_mean(ours[n].seconds / theirs[n].seconds for n in STATEMENTS)
-        print(f"geometric mean of the statements' ratios: {mean:.2f}")
+        pairs = [(ours[name], theirs[name]) for name in STATEMENTS]
+        first = statistics.geometric_mean(a.first_seconds / b.first_seconds for a, b in pairs)
+        best = statistics.geometric_mean(a.seconds / b.seconds for a, b in pairs)
+        print(f"geometric mean of the ratios: {first:.2f} for first runs, {best:.2f} for the best")
     for engine, timings in (("Rayft", ours), ("Ladybug", theirs)):
         if peaks := [timing.peak_mib for timing in timings.values()]:
             print(

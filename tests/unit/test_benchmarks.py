@@ -37,6 +37,7 @@ TINY: dict[str, tuple[list[str], dict[str, Any], int]] = {
 WITH_SERVERS = {
     "analytics",
     "application",
+    "bank",
     "bolt_peers",
     "branch_speed",
     "branches",
@@ -61,7 +62,7 @@ WITH_SERVERS = {
 # The first needs its full size to find rows for each user, and the second starts processes.
 TOO_LARGE = {"restricted", "stored"}
 PARTS = {"bolt_client", "engine_peers", "engine_workload", "local_cluster", "shop"}
-PARTS |= {"social_network"}
+PARTS |= {"bank_workload", "social_network"}
 
 
 FIGURE = re.compile(r"(?<![\w.,])\d[\d,]*(?:\.\d+)?(?= (?:us|µs|ms|s|MB|M rows/s)\b| \|)")
