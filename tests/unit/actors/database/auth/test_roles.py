@@ -246,6 +246,10 @@ def test_memgraphs_statements_never_show_more_than_its_rules_do(seed: int) -> No
         else:
             for each in [labels] if labels else lists:
                 granted.pop((each, key), None)
+            # Format 6 stored a list as a grant for each label, so revoking the list takes those.
+            if all(granted.get((label, key)) for label in labels):
+                for label in labels:
+                    del granted[label, key]
         rule = state.bob().restrictions.rule(Action.TRAVERSE, of_nodes=True)
         for node in ("A", "B", "C", "D", "AC", "BD"):
             matching = {each for each, _ in granted if set(each) & set(node)} or {""}
