@@ -1,20 +1,42 @@
-"""Bookmarks: a place in the log, as clients see it (``rayft:v1:815``)."""
+"""Bookmarks: a place in the log of one group, as clients see it (``rayft:v1:815``).
+
+The number in a bookmark is a log index, with the group in the digits before the last fourteen. So
+a bookmark of the first group is its bare index, and a program can keep any bookmark as an integer.
+
+A bookmark says nothing about the logs of other groups. A read that has a bookmark of another group
+is therefore linearizable, and so includes whatever its client has seen in any database.
+"""
 
 from __future__ import annotations
 
 import re
 
-__all__ = ["bookmark_of", "index_of"]
+__all__ = ["INDEXES_PER_GROUP", "bookmark_of", "index_of", "joined", "place_of"]
 
+# A log that gets 30,000 entries a second has so many after a hundred years.
+INDEXES_PER_GROUP = 10**14
+# Stands for bookmarks of several groups. It belongs to a group that no cluster has.
+_SEVERAL = 10**18 - 1
 _FORM = re.compile(r"rayft:v1:(\d{1,18})\Z")
 
 
-def bookmark_of(index: int) -> str:
-    """The bookmark of a log index."""
-    return f"rayft:v1:{index}"
+def bookmark_of(index: int, group: int = 0) -> str:
+    """The bookmark of an index in a group's log."""
+    return f"rayft:v1:{group * INDEXES_PER_GROUP + index}"
 
 
 def index_of(bookmark: str) -> int | None:
-    """The log index in a bookmark; None if it is none of ours."""
+    """The number in a bookmark, which includes its group; None if it is none of ours."""
     match = _FORM.match(bookmark)
     return None if match is None else int(match[1])
+
+
+def joined(one: int, other: int) -> int:
+    """The number of a bookmark with which a read includes the states of both; 0 stands for none."""
+    is_mixed = one and other and one // INDEXES_PER_GROUP != other // INDEXES_PER_GROUP
+    return _SEVERAL if is_mixed else max(one, other)
+
+
+def place_of(number: int) -> tuple[int, int]:
+    """The group and the log index that the number in a bookmark stands for."""
+    return divmod(number, INDEXES_PER_GROUP)

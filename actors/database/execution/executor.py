@@ -459,7 +459,7 @@ class Executor:
         name, autocommit = transaction.database_name, transaction.autocommit
         seconds = clock() - context.received
         reply = whole_reply(
-            context.request.id, statement, result, name, index, seconds, autocommit=autocommit
+            context.request, statement, result, name, index, seconds, autocommit=autocommit
         )
         sent = None if recording is None else recording.keep(reply)
         if reply is not None:

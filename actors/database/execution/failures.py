@@ -7,6 +7,7 @@ import uuid
 
 from rayft.actors.base.logs import log
 from rayft.actors.database.execution.database import READ_ONLY
+from rayft.actors.database.rpc.redirects import Redirect
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Request
 from rayft.actors.database.storage.damage import UnderRepair
@@ -32,6 +33,8 @@ def failure(request: Request, error: BaseException) -> Reply:
     """Make the reply that reports an error to the client."""
     if isinstance(error, UnderRepair) and type(request) is Begin and request.read_only:
         return Reply(request.id, Status.NOT_LEADER)  # so that the gateway asks another server
+    if isinstance(error, Redirect):
+        return error.reply(request.id, request.group)
     shown = for_client(error)
     detail = shown.detail if isinstance(shown, CypherError) else ""
     code, message = shown.code.encode(), shown.message.encode()

@@ -13,12 +13,12 @@ from typing import Any
 from msgspec import structs
 
 from rayft.actors.base import limits
-from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, bookmark_of
 from rayft.actors.database.execution.context import RequestContext
 from rayft.actors.database.execution.isolation.sent_rows import SentRows
 from rayft.actors.database.rpc.dialects import DIALECTS
 from rayft.actors.database.rpc.replies import Reply, Status
-from rayft.actors.database.rpc.requests import Statement
+from rayft.actors.database.rpc.requests import Request, Statement
 from rayft.bolt.columns import encode_columns
 from rayft.bolt.framing import frame
 from rayft.bolt.hydration import unreadable
@@ -77,7 +77,8 @@ class Cursor:
         self._dialect = DIALECTS[self._statement.dialect]
         self._started = context.received
         self._index = index
-        self._bookmark = index if context.transaction.autocommit else None
+        number = index + context.request.group * INDEXES_PER_GROUP
+        self._bookmark = number if context.transaction.autocommit else None
         self._by_row = by_row
         self._sent = sent
         self._count = self._position = 0  # of the rows in ``_columns``
@@ -192,7 +193,7 @@ class Cursor:
 
 
 def whole_reply(
-    request_id: int,
+    request: Request,
     statement: Statement,
     result: Result,
     database: str,
@@ -213,10 +214,10 @@ def whole_reply(
         body = encode_records(columns, count, dialect)
         is_unreadable = unreadable(body, dialect)
     head = _head(result.fields, statement.qid, database, statement.dialect)
-    bookmark = index if autocommit else None
+    bookmark = index + request.group * INDEXES_PER_GROUP if autocommit else None
     tail = _summary(result, statement, database, bookmark, count > 0, is_unreadable)
     ms = _ms(seconds)
-    return Reply(request_id, _DONE, index, count, frame(head + ms), body, frame(tail + ms))
+    return Reply(request.id, _DONE, index, count, frame(head + ms), body, frame(tail + ms))
 
 
 def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Reply:
@@ -227,7 +228,8 @@ def reply_without_rows(context: RequestContext, index: int, **marks: bool) -> Re
     reply = context.reply(Status.DONE, index)
     summary = _encode_summary("w", database, None, rows, (), dialect, True, marks)
     reply.head = frame(_head(fields, -1, database, dialect) + _ms(0))
-    reply.tail = frame(summary + _bookmarked(index) + _ms(0))
+    bookmark = index + context.request.group * INDEXES_PER_GROUP
+    reply.tail = frame(summary + _bookmarked(bookmark) + _ms(0))
     return reply
 
 

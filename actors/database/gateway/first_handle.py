@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from rayft.actors.base import limits
-from rayft.actors.base.bookmarks import bookmark_of
+from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, bookmark_of
 from rayft.actors.database.gateway.cluster.caller import Caller
 from rayft.actors.database.gateway.cluster.client import TRUSTED, Client
 from rayft.actors.database.gateway.cluster.router import Router
@@ -63,7 +63,8 @@ class FirstHandleEndpoint:
         return {"session": self._new_number()}
 
     async def _close(self, session: int) -> Answer:
-        self._router.notify(Cancel(connection=session))
+        for router in self._router.routers.values():
+            router.notify(Cancel(connection=session))
         return {}
 
     async def _run(
@@ -166,7 +167,8 @@ class FirstHandleEndpoint:
     def _rows(self, transaction: Transaction, result: Result) -> Answer:
         reply = result.reply
         more = reply.status is not Status.DONE
-        answer = {"head": reply.head, "body": reply.body, "tail": reply.tail, "index": reply.index}
+        index = reply.index + transaction.group * INDEXES_PER_GROUP
+        answer = {"head": reply.head, "body": reply.body, "tail": reply.tail, "index": index}
         reply.body = b""
         return {**answer, "more": more, "cursor": self._keep(transaction, result) if more else 0}
 

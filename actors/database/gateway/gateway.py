@@ -107,8 +107,8 @@ class Gateway:
         self._handles: HandleListener | None = None
         self._description: dict[str, Any] | None = None
         self._tasks: set[asyncio.Task[None]] = set()
-        # The newest incarnation of each server and the channel to it, by server id.
-        self._channels: dict[int, tuple[Introduction, ServerChannel]] = {}
+        # The newest incarnation of each server and the channel to it, by group and server id.
+        self._channels: dict[tuple[int, int], tuple[Introduction, ServerChannel]] = {}
         self._streams = itertools.count(1)
         # Gateways that seem to be earlier incarnations of others, by server id and process. One may
         # in fact be later, if the host's clock, which orders incarnations, was set back.
@@ -234,21 +234,21 @@ class Gateway:
                 if known is not None and known.key != newcomer.key:
                     self._passed_over[place] = newcomer
 
-    def deliver(self, data: bytes) -> None:
+    def deliver(self, data: bytes, group: int = 0) -> None:
         """Pass a server's message of replies to the router."""
-        self._router.on_replies(decode_replies(data))
+        self._router.in_group(group).on_replies(decode_replies(data))
 
-    def announce(self, server_id: int, term: int, leader: int, role: int) -> None:
+    def announce(self, server_id: int, term: int, leader: int, role: int, group: int = 0) -> None:
         """Record which leader a server has announced."""
-        self._router.on_announcement(server_id, term, leader, role)
+        self._router.in_group(group).on_announcement(server_id, term, leader, role)
 
-    def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
+    def announce_readers(self, term: int, readers: tuple[int, ...], group: int = 0) -> None:
         """Record the members that may answer reads, as the leader has announced them."""
-        self._view.on_readers(term, readers)
+        self._router.in_group(group).view.on_readers(term, readers)
 
-    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+    def announce_unheard(self, term: int, members: tuple[int, ...], group: int = 0) -> None:
         """Record the members that do not answer the leader, as it has announced them."""
-        self._view.on_unheard(term, members)
+        self._router.in_group(group).view.on_unheard(term, members)
 
     def entry(self, ray_host: str) -> Entry:
         """The address and secret for handles in the Ray cluster. ``ray_host`` is this node's."""
@@ -309,26 +309,28 @@ class Gateway:
             return False
         if newcomer.kind == "server":
             self._close_channel(newcomer)
-            local = partial(self._note_local, newcomer.server_id)
-            stream = next(self._streams)
-            channel = ServerChannel(self.key, newcomer, stream, self.deliver, local, self._dials)
-            self._channels[newcomer.server_id] = newcomer, channel
+            local = partial(self._note_local, newcomer)
+            stream, deliver = next(self._streams), partial(self.deliver, group=newcomer.group)
+            channel = ServerChannel(self.key, newcomer, stream, deliver, local, self._dials)
+            self._channels[newcomer.group, newcomer.server_id] = newcomer, channel
             if not self._dials and _is_on_loopback(newcomer):  # which a channel would find out
                 local()
             if newcomer.server_id == self._home and newcomer.pulse:
                 self._vouch_for(newcomer)
         return True
 
-    def _note_local(self, server_id: int) -> None:
+    def _note_local(self, local: Introduction) -> None:
         """Note that a server runs on the gateway's machine."""
-        if (server := self._view.servers.get(server_id)) is not None:
+        router = self._router.in_group(local.group)
+        if (server := router.view.servers.get(local.server_id)) is not None:
             server.shares_processors = usable_cores() < SPREAD_READS_PROCESSORS_MIN
-            self._router.watch_readers(server_id)
+            router.watch_readers(local.server_id)
 
     def _connect_reader(
         self, server: Introduction, endpoints: tuple[str, ...], ended: Callable[[], None]
     ) -> ReaderSocket:
-        return ReaderSocket(self.key, server, endpoints, next(self._streams), self.deliver, ended)
+        deliver = partial(self.deliver, group=server.group)
+        return ReaderSocket(self.key, server, endpoints, next(self._streams), deliver, ended)
 
     def _vouch_for(self, server: Introduction) -> None:
         try:
@@ -336,16 +338,18 @@ class Gateway:
         except (OSError, ValueError) as error:
             log.warning("no pulse of the server: a stall may cause an election", error=str(error))
             return
-        self._background(vouch_for(server, pulse, self._router, server_clock))
+        self._background(
+            vouch_for(server, pulse, self._router.in_group(server.group), server_clock)
+        )
 
     def _close_channel(self, server: Introduction) -> None:
         """Close the channel to a server that is lost or has been restarted."""
-        _, channel = self._channels.pop(server.server_id, (None, None))
+        _, channel = self._channels.pop((server.group, server.server_id), (None, None))
         if channel is not None:
             channel.close()
 
     def _send(self, server: Introduction, data: bytes) -> None:
-        self._channels[server.server_id][1].send(data)
+        self._channels[server.group, server.server_id][1].send(data)
 
     async def _watch(self, other: Introduction) -> None:
         """Watch another process, and tell the router as soon as it has ended.
@@ -365,7 +369,7 @@ class Gateway:
             place = other.server_id, other.process
             if other.kind == "gateway" and place in self._passed_over:
                 await self.introduce([self._passed_over.pop(place)])
-            if other.kind == "server" and self._channels.get(other.server_id, (None,))[0] is other:
+            if self._channels.get((other.group, other.server_id), (None,))[0] is other:
                 self._close_channel(other)
             if not unavailable or not await self._is_found_again(other):
                 return
@@ -402,7 +406,7 @@ class Gateway:
 
     async def _ask_for_connections(self, sibling: Sibling) -> None:
         """Connect to the first process once this one can answer clients, and end with it."""
-        while not self._view.leader:
+        while not any(router.view.leader for router in self._router.routers.values()):
             await asyncio.sleep(DRAIN_POLL_SECONDS)
         while self._sibling is sibling:
             sibling.connect()

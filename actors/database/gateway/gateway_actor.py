@@ -138,24 +138,28 @@ class GatewayActor:
     # Ray repeats these calls if the connection breaks, since clients wait for them. Duplicates are
     # harmless.
     @ray.method(concurrency_group="server", num_returns=0, max_task_retries=-1)
-    def deliver(self, server_id: int, data: bytes) -> None:
+    def deliver(self, server_id: int, data: bytes, group: int = 0) -> None:
         """Queue a server's message of replies for the gateway."""
-        self._loop.call_soon_threadsafe(self._gateway.deliver, data)
+        self._loop.call_soon_threadsafe(self._gateway.deliver, data, group)
 
     @ray.method(concurrency_group="server", num_returns=0)
-    def announce(self, server_id: int, incarnation: int, term: int, leader: int, role: int) -> None:
+    def announce(
+        self, server_id: int, incarnation: int, term: int, leader: int, role: int, group: int = 0
+    ) -> None:
         """Queue a server's announcement of who leads."""
-        self._loop.call_soon_threadsafe(self._gateway.announce, server_id, term, leader, role)
+        self._loop.call_soon_threadsafe(
+            self._gateway.announce, server_id, term, leader, role, group
+        )
 
     @ray.method(concurrency_group="server", num_returns=0)
-    def announce_readers(self, term: int, readers: tuple[int, ...]) -> None:
+    def announce_readers(self, term: int, readers: tuple[int, ...], group: int = 0) -> None:
         """Queue the leader's announcement of the members that may answer reads."""
-        self._loop.call_soon_threadsafe(self._gateway.announce_readers, term, readers)
+        self._loop.call_soon_threadsafe(self._gateway.announce_readers, term, readers, group)
 
     @ray.method(concurrency_group="server", num_returns=0)
-    def announce_unheard(self, term: int, members: tuple[int, ...]) -> None:
+    def announce_unheard(self, term: int, members: tuple[int, ...], group: int = 0) -> None:
         """Queue the leader's announcement of the members that do not answer it."""
-        self._loop.call_soon_threadsafe(self._gateway.announce_unheard, term, members)
+        self._loop.call_soon_threadsafe(self._gateway.announce_unheard, term, members, group)
 
     @ray.method(concurrency_group="handle")
     def ask(self, what: str, arguments: dict[str, Any]) -> dict[str, Any]:

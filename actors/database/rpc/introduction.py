@@ -43,6 +43,7 @@ class Introduction:
     # Its process id, and where processes of its host find a server's pulse (``pulse.py``).
     pid: int = 0
     pulse: str = ""
+    group: int = 0  # server: the number of its Raft group
 
     @staticmethod
     def of(handle: Any, description: Mapping[str, Any]) -> Introduction:

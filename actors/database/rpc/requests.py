@@ -101,6 +101,7 @@ class Request(Struct, kw_only=True, omit_defaults=True, gc=False, tag_field="kin
     # For requests about one database: its name or alias. Empty means the user's home database.
     # Requests that continue a transaction are in that transaction's database.
     database: str = ""
+    group: int = 0  # the group to which it is sent, and which its bookmark is to name
 
     @property
     def size(self) -> int:

@@ -105,7 +105,10 @@ class Transport:
         on_gateway_back: Callable[[], None],
         channels: Channels | None = None,
         dials: bool = True,
+        group: int = 0,
     ) -> None:
+        # The last argument of calls to gateways. Those of 0.5.0 know one group, and take none.
+        self._group = (group,) if group else ()
         self._server_id = server_id
         self._on_down = on_down
         self._on_unreachable = on_unreachable
@@ -182,7 +185,7 @@ class Transport:
                     self._kept.keep(gateway, replies)
                     return
         try:
-            known.handle.deliver.remote(self._server_id, encode_replies(replies))
+            known.handle.deliver.remote(self._server_id, encode_replies(replies), *self._group)
         except RayError:
             log.warning("a reply could not be sent", gateway=known.server_id)
 
@@ -196,7 +199,9 @@ class Transport:
         """Tell all gateways who leads, as far as this server knows."""
         for known in list(self._gateways.values()):
             try:
-                known.handle.announce.remote(server_id, incarnation, term, leader, role)
+                known.handle.announce.remote(
+                    server_id, incarnation, term, leader, role, *self._group
+                )
             except RayError:
                 continue
 
@@ -204,7 +209,7 @@ class Transport:
         """Tell all gateways which members may answer reads on their own."""
         for known in list(self._gateways.values()):
             try:
-                known.handle.announce_readers.remote(term, readers)
+                known.handle.announce_readers.remote(term, readers, *self._group)
             except RayError:
                 continue
 
@@ -212,7 +217,7 @@ class Transport:
         """Tell all gateways which members do not answer the leader."""
         for known in list(self._gateways.values()):
             try:
-                known.handle.announce_unheard.remote(term, members)
+                known.handle.announce_unheard.remote(term, members, *self._group)
             except RayError:
                 continue
 

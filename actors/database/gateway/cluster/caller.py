@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from rayft.actors.base import limits
+from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, place_of
 from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
+from rayft.actors.database.gateway.cluster.delivery import Delivery
 from rayft.actors.database.gateway.cluster.router import Router
-from rayft.actors.database.gateway.cluster.steps import ServerLost
+from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer, Request, Settle, StateRequest
 from rayft.bolt.limits import RESULTS
@@ -22,6 +25,9 @@ class Caller:
 
     The methods raise what those of ``Delivery`` raise, and ``GraphError`` if a server refuses. A
     request that names no database is about ``database``, which is empty for the user's home one.
+
+    Requests go to the group of ``router``, which is the first one unless ``in_group`` has made the
+    caller. The methods whose names end in ``_about`` go to the group of a database instead.
     """
 
     def __init__(self, router: Router, client: Client | None = None, database: str = "") -> None:
@@ -29,17 +35,59 @@ class Caller:
         self.router = router
         self.view = router.view
         self.client = client or Client(login=CLUSTER)
-        self.written_index = 0  # the log index of the last write, for the client's bookmark
+        self.written_index = 0  # the number of the last write's bookmark
         self._delivery = router.delivery
+
+    def in_group(self, group: int) -> Caller:
+        """A caller for the same client that asks the servers of another group."""
+        return Caller(self.router.in_group(group), self.client, self.database)
+
+    def groups(self) -> list[int]:
+        """The first group, and all others of which a server is in reach."""
+        routers = self.router.routers
+        return [group for group in sorted(routers) if not group or routers[group].view.servers]
+
+    async def in_group_of(self, database: str) -> Caller:
+        """A caller for the group that has a database, or had it a moment ago."""
+        steps = self.router.locator.locate(self.client, database.lower(), anew=True)
+        return self.in_group((await self.router.run(steps)).group)
 
     async def write(self, request: Request) -> Reply:
         """Have the leader execute a request exactly once, and return its reply."""
         self._delivery.check_open()
         request.database = request.database or self.database
         answer = await self.router.run(self._delivery.write(self.client, request))
+        return self._written(request, answer.reply)
+
+    async def write_about(self, database: str, request: Request) -> Reply:
+        """Do as ``write`` in the group of a database, even if that moves meanwhile."""
+
+        def send(delivery: Delivery) -> Steps[Reply]:
+            return (yield from delivery.write(self.client, request)).reply
+
+        self._delivery.check_open()
+        return self._written(request, await self._follow(database, request, send))
+
+    def _written(self, request: Request, reply: Reply) -> Reply:
         self._delivery.database_names.clear()  # the request may have changed what a name means
-        self.written_index = _checked(answer.reply).index
-        return answer.reply
+        self.written_index = _checked(reply).index + request.group * INDEXES_PER_GROUP
+        return reply
+
+    async def read_about(self, database: str, request: StateRequest) -> Any:
+        """Do as ``read`` in the group of a database, even if that moves meanwhile."""
+
+        def send(delivery: Delivery) -> Steps[Reply]:
+            return (yield from delivery.read(self.client, request)).reply
+
+        self._delivery.check_open()
+        return value_of(await self._follow(database, request, send))
+
+    async def _follow(
+        self, database: str, request: Request, send: Callable[[Delivery], Steps[Reply]]
+    ) -> Reply:
+        request.database = request.database or self.database
+        steps = self.router.locator.follow(self.client, database.lower(), send)
+        return _checked(await self.router.run(steps))
 
     async def read(self, request: StateRequest) -> Any:
         """Send a read request to the leader, or any server if allowed, and return its value."""
@@ -60,13 +108,22 @@ class Caller:
         return value_of(reply)
 
     async def settle(self, request: Settle) -> Reply:
-        """Ask the leader what became of a transaction."""
-        request.database = request.database or self.database
-        return _checked(await self.router.run(self._delivery.settle(self.client, request)))
+        """Ask the leader of the caller's database what became of a transaction.
+
+        ``request.since`` is the number of a bookmark. That of another group proves nothing.
+        """
+        group, since = place_of(request.since)
+
+        def send(delivery: Delivery) -> Steps[Reply]:
+            request.since = since if group == delivery.group else 0
+            return delivery.settle(self.client, request)
+
+        return await self._follow(self.database, request, send)
 
     async def routing_table(self, database: str) -> dict[str, Any]:
         """Build the routing table that drivers keep under the name ``database``."""
-        return await self.router.run(self._delivery.routing_table(database))
+        delivery = await self.router.run(self.router.locator.locate(self.client, database))
+        return await self.router.run(delivery.routing_table(database))
 
     async def administer(self, request: Administer, *, changes: bool) -> Any:
         """Send a statement about servers to the leader, and return its columns and rows."""

@@ -19,7 +19,6 @@ server may use. A server answers or refuses, and never passes a request on.
 
 from __future__ import annotations
 
-import itertools
 from math import ceil, inf
 from typing import Any
 
@@ -27,15 +26,16 @@ from msgspec import Struct, structs
 
 from rayft.actors.base import limits
 from rayft.actors.base.errors import NoLeader, NotDone, NotLeader, OutcomeUnknown, Overloaded
-from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
+from rayft.actors.database.execution.query_settings import QuerySettings
 from rayft.actors.database.gateway.cluster import error_texts
 from rayft.actors.database.gateway.cluster.client import Client
-from rayft.actors.database.gateway.cluster.database_names import DatabaseNames
+from rayft.actors.database.gateway.cluster.locator import Locator
 from rayft.actors.database.gateway.cluster.readers import ReaderPlace, Readers
 from rayft.actors.database.gateway.cluster.routing_table import routing_table
 from rayft.actors.database.gateway.cluster.steps import AnswerLost, Ask, Pause, ServerLost, Steps
 from rayft.actors.database.gateway.cluster.suspects import ReaderSuspects, Suspects
 from rayft.actors.database.gateway.cluster.view import ClusterView
+from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import ANSWERS, Reply, Status
 from rayft.actors.database.rpc.requests import (
     Administer,
@@ -80,7 +80,7 @@ class Answer(Struct, gc=False):
 
 
 class Delivery:
-    """Delivers the requests of one gateway. Each request is sent on behalf of a ``Client``.
+    """Delivers the requests of one gateway to one group, each on behalf of a ``Client``.
 
     ``replication_timeout_s`` limits the wait for a leader, and is the time that an answer may take
     beyond the request's own time limit.
@@ -90,18 +90,22 @@ class Delivery:
         self,
         view: ClusterView,
         replication_timeout_s: float,
-        queries: QuerySettings = DEFAULT_QUERIES,
+        queries: QuerySettings,
+        locator: Locator,
+        group: int,
     ) -> None:
+        self.locator = locator
+        self.group = group
         self.view = view
         self.queries = queries
         # The ids of explicit transactions that are open, and that their servers have not aborted.
         self.open_transactions: set[int] = set()
-        self.database_names = DatabaseNames()
+        self.database_names = locator.database_names
         self.readers = Readers(view)
         self.reader_suspects = ReaderSuspects()
         self._clock = view.clock
         self._timeout = replication_timeout_s
-        self._ids = itertools.count(1)
+        self._ids = locator.request_ids
         self._open: dict[int, tuple[Request, int]] = {}  # with their sizes, by ascending id
         self._terminated: set[int] = set()  # ids of requests that must not be sent again
         self.in_doubt: set[int] = set()  # ids of writes whose outcome is being found out
@@ -150,6 +154,8 @@ class Delivery:
                 except TimeoutError:
                     raise OutcomeUnknown(error_texts.unknown(self._silence(leader, term))) from None
                 if _is_answered(reply):
+                    if self._terminated and is_redirect(reply):
+                        self._check_not_terminated(request)
                     if self._suspects:
                         self._suspects.note_answer(request, self._clock())
                     return Answer(reply, leader, term)
@@ -210,6 +216,8 @@ class Delivery:
                 except TimeoutError:
                     raise self._unanswered(request, server, term) from None
                 if _is_answered(reply):
+                    if self._terminated and is_redirect(reply):
+                        self._check_not_terminated(request)
                     if self._suspects:
                         self._suspects.note_answer(request, self._clock())
                     return Answer(reply, server, term)
@@ -433,6 +441,7 @@ class Delivery:
         if server not in self.view.servers and server not in self.readers:
             raise ServerLost
         request.term, request.acknowledged = term, next(iter(self._open))
+        request.group = self.group
         request.login, request.connection = client.login.number, client.number
         if client.impersonated or client.login.token_user:
             request.impersonated, request.token_user = client.impersonated, client.login.token_user
@@ -449,7 +458,7 @@ class Delivery:
         view = self.view
         end = view.leaderless_at + limits.ELECTION_WAIT_SECONDS
         while not (view.serving_leader or view.isolated) and (left := end - self._clock()) > 0:
-            yield Pause(min(left, POLL_SECONDS), for_leader=True)
+            yield Pause(min(left, POLL_SECONDS), for_leader=True, group=self.group)
         return routing_table(view, database)
 
     def _leader(
@@ -471,7 +480,7 @@ class Delivery:
                 raise NoLeader(error_texts.NO_LEADER)
             if client.routed and view.isolated and not after:
                 raise NoLeader(error_texts.ISOLATED)
-            yield Pause(min(left, POLL_SECONDS), for_leader=True)
+            yield Pause(min(left, POLL_SECONDS), for_leader=True, group=self.group)
         return view.leader, view.term
 
     def _refused(self, server: int, term: int, reply: Reply) -> Steps[None]:

@@ -2,6 +2,9 @@
 
 The router decides nothing about retries; ``delivery.py`` does. It passes news of the cluster to the
 view, and ends the steps that the news makes hopeless. It belongs to one event loop.
+
+A gateway has one router for each group. Each passes on the steps, notices and introductions that
+are for another group, so most code needs only the first one.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from rayft.actors.base import formats
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES, QuerySettings
 from rayft.actors.database.gateway.cluster.client import Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
+from rayft.actors.database.gateway.cluster.locator import Locator
 from rayft.actors.database.gateway.cluster.readers import ReaderChannel, ReaderPlace
 from rayft.actors.database.gateway.cluster.request_batcher import RequestBatcher
 from rayft.actors.database.gateway.cluster.steps import (
@@ -58,10 +62,10 @@ class _Waiting(Struct):
 
 
 class Router:
-    """Sends the requests of the gateway of server ``home`` to all servers.
+    """Sends the requests of the gateway of server ``home`` to the servers of one group.
 
     ``send`` takes a message for a server, and raises if it cannot be sent. Without ``connect``,
-    no reader is asked.
+    no reader is asked. Only ``in_group`` passes ``first`` and ``group``.
     """
 
     def __init__(
@@ -74,10 +78,23 @@ class Router:
         queries: QuerySettings = DEFAULT_QUERIES,
         key: int = 0,
         connect: Connect | None = None,
+        first: Router | None = None,
+        group: int = 0,
     ) -> None:
-        self.view = ClusterView(home, loop.time, key)
-        self.delivery = Delivery(self.view, replication_timeout_s, queries)
-        self.clients: dict[int, Client] = {}  # the gateway's Bolt connections, by their numbers
+        self.group = group
+        self.routers: dict[int, Router] = first.routers if first else {}  # by group
+        self.routers[group] = self
+        self.view: ClusterView = (
+            first.view.for_another_group() if first else ClusterView(home, loop.time, key)
+        )
+        self.locator: Locator = (
+            first.locator if first else Locator(lambda group: self.in_group(group).delivery)
+        )
+        self.delivery = Delivery(self.view, replication_timeout_s, queries, self.locator, group)
+        self.locator.add(self.delivery)
+        self._replication_timeout_s = replication_timeout_s
+        # The gateway's Bolt connections, by their numbers.
+        self.clients: dict[int, Client] = first.clients if first else {}
         # The address for Python handles, their secret, and the certificate if they need one.
         self.access = ("", "", "")
         self._send = send
@@ -93,16 +110,33 @@ class Router:
         self._timer: asyncio.TimerHandle | None = None
         self._timer_at = inf
 
+    def in_group(self, group: int) -> Router:
+        """This gateway's router for a group. It is made when the group is first heard of."""
+        return self.routers.get(group) or Router(
+            self.view.home,
+            self._send,
+            self.loop,
+            replication_timeout_s=self._replication_timeout_s,
+            queries=self.delivery.queries,
+            connect=self._connect,
+            first=self.routers[0],
+            group=group,
+        )
+
     # ----------------------------------------------------------------- steps
 
     def start(self, step: Step, resume: Resume) -> None:
         """Begin a step. ``resume`` is called once, later, unless the step is abandoned."""
         if type(step) is Pause:
-            self._pauses[resume] = step, self.loop.call_later(step.seconds, self._wake, resume)
+            owner = self.routers[step.group]
+            owner._pauses[resume] = step, self.loop.call_later(step.seconds, owner._wake, resume)
             return
         assert isinstance(step, Ask)
-        server = (self.view.servers if step.server > 0 else self._readers)[step.server]
         request = step.request
+        if request.group != self.group:
+            self.routers[request.group].start(step, resume)
+            return
+        server = (self.view.servers if step.server > 0 else self._readers)[step.server]
         request.attempt = next(self._attempts)
         self._waiting[request.id] = _Waiting(step, request.attempt, server, resume)
         server.waiting += 1
@@ -113,9 +147,9 @@ class Router:
     def abandon(self, step: Step, resume: Resume) -> None:
         """Give up a step that was started with ``resume``."""
         if isinstance(step, Ask):
-            if waiting := self._waiting.pop(step.request.id, None):
+            if waiting := self.routers[step.request.group]._waiting.pop(step.request.id, None):
                 waiting.server.waiting -= 1
-        elif paused := self._pauses.pop(resume, None):
+        elif type(step) is Pause and (paused := self.routers[step.group]._pauses.pop(resume, None)):
             paused[1].cancel()
 
     async def run(self, steps: Steps[T]) -> T:
@@ -143,9 +177,14 @@ class Router:
         return 0 if waiting is None else waiting.ask.server
 
     def notify(self, request: Request, server_id: int = 0) -> None:
-        """Send a request that has no reply to one server or reader, or to all servers."""
+        """Send a request that has no reply to one server or reader, or to all servers.
+
+        They are those of this router's group, unless the request names a further group.
+        """
         request.id = self.delivery.new_id()
-        if not server_id:
+        if request.group and request.group != self.group:
+            self.routers[request.group].notify(request, server_id)
+        elif not server_id:
             for server in self.view.servers.values():
                 self._outboxes[server].put(request)
         elif one := self.view.servers.get(server_id) or self._readers.get(server_id):
@@ -206,6 +245,8 @@ class Router:
 
     def meet(self, newcomer: Introduction) -> bool:
         """Record a server or gateway that has introduced itself, and return whether it is new."""
+        if newcomer.group != self.group:
+            return self.in_group(newcomer.group).meet(newcomer)
         if not self.view.meet(newcomer):
             return False
         if server := newcomer.kind == "server" and self.view.servers.get(newcomer.server_id):
@@ -219,8 +260,9 @@ class Router:
 
     def lose(self, gone: Introduction) -> None:
         """Record that a server or gateway has ended, or is out of reach."""
-        self.view.lose(gone)
-        self._drop_lost_servers()
+        owner = self.in_group(gone.group)
+        owner.view.lose(gone)
+        owner._drop_lost_servers()
 
     def on_announcement(
         self, server_id: int, term: int, leader: int, role: int = Role.FOLLOWER

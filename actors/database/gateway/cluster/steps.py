@@ -41,6 +41,7 @@ class Pause(Step):
 
     seconds: float
     for_leader: bool = False
+    group: int = 0  # whose leader
 
 
 Steps: TypeAlias = Generator[Step, Any, T]

@@ -32,7 +32,7 @@ class Server:
 
 
 class ClusterView:
-    """A gateway's knowledge of the cluster: the live servers and gateways, and the leader.
+    """A gateway's knowledge of one group: its live servers and its leader, and all gateways.
 
     ``home`` is the id of the gateway's own server. ``clock`` returns monotonic seconds.
     """
@@ -65,6 +65,13 @@ class ClusterView:
         self._deposed_at: float | None = (
             None  # when ``home`` stepped down, if no leader is in reach
         )
+
+    def for_another_group(self) -> ClusterView:
+        """A view without servers, which shares this one's knowledge of gateways."""
+        view = ClusterView(self.home, self.clock, self.key)
+        view.gateway_processes, view.addresses = self.gateway_processes, self.addresses
+        view.table_seconds = self.table_seconds
+        return view
 
     # ----------------------------------------------------------------- news
 
@@ -173,6 +180,17 @@ class ClusterView:
         """The id of the leader if it is alive and has a graph, otherwise 0."""
         server = self.servers.get(self.leader)
         return self.leader if server is not None and not server.introduction.witness else 0
+
+    @property
+    def nearest(self) -> int:
+        """The gateway's own server if it lives and has a graph, else another such one, or 0."""
+        servers = (server for server in self.servers if not self.is_witness(server))
+        return min(servers, key=lambda server: server != self.home, default=0)
+
+    @property
+    def best_informed(self) -> int:
+        """The leader, which knows first, or without one the ``nearest`` server."""
+        return self.serving_leader or self.nearest
 
     @property
     def isolated(self) -> bool:

@@ -76,7 +76,7 @@ async def _outcome(context: Context, action: c.ShowOutcome) -> Table:
     since = 0 if bookmark is None else bookmark_index(bookmark)
     request = requests.Settle(idempotency_key=checked_key(name), since=since)
     reply = await context.caller.settle(request)
-    committed_at = bookmark_of(reply.index) if reply.status is Status.DONE else None
+    committed_at = bookmark_of(reply.index, request.group) if reply.status is Status.DONE else None
     return _OUTCOME_COLUMNS, [[name, _OUTCOMES[reply.status], committed_at]]
 
 

@@ -8,6 +8,7 @@ its request has an empty name, and the server decides.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import partial
 from typing import Any, Final
 
 from rayft.actors.base import limits
@@ -23,6 +24,7 @@ from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
 from rayft.actors.database.gateway.session.failures import RequestFailed
+from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import ANY_STALENESS, FindDatabase
 from rayft.bolt import status as codes
@@ -72,7 +74,8 @@ def real_name(delivery: Delivery, client: Client, name: str) -> Steps[str]:
     names, key = delivery.database_names, (client.login, client.impersonated, name)
     asked_at = delivery.view.clock()
     try:
-        found = yield from _ask(delivery, client, name)
+        ask = partial(_ask, client=client, name=name)
+        found = _name_in((yield from delivery.locator.follow(client, name, ask)))
     except RequestFailed:
         names.forget(key)
         raise
@@ -115,20 +118,20 @@ def one_database(delivery: Delivery, client: Client, names: Iterable[str], code:
     return first
 
 
-def _ask(delivery: Delivery, client: Client, name: str) -> Steps[str]:
+def _ask(delivery: Delivery, client: Client, name: str) -> Steps[Reply]:
     """Ask the leader, which knows first, or without one any server that has the databases."""
     view = delivery.view
-    others = (server for server in view.servers if not view.is_witness(server))
-    server = view.serving_leader or min(others, key=lambda one: one != view.home, default=0)
-    if not server:
+    if not (server := view.best_informed):
         raise ServerLost
     request = FindDatabase(database=name, read_only=True, staleness_ms_max=ANY_STALENESS)
     reply = yield from delivery.ask(client, request, server, 0, limits.INFORMATION_SECONDS_MAX)
+    if is_redirect(reply):
+        return reply
     if reply.status is Status.FAILED and view.serving_leader:  # a new leader may be behind
         reply = (yield from delivery.read(client, FindDatabase(database=name))).reply
     elif reply.head == codes.DATABASE_NOT_FOUND.encode():  # this server may be behind, too
         raise ServerLost
-    return _name_in(reply)
+    return reply
 
 
 def _name_in(reply: Reply) -> str:

@@ -25,7 +25,7 @@ from __future__ import annotations
 from typing import Any
 
 from rayft.actors.base import limits
-from rayft.actors.base.bookmarks import index_of
+from rayft.actors.base.bookmarks import index_of, joined
 from rayft.actors.database.execution.query_settings import (
     ISOLATION_LEVELS,
     READ_LEVELS,
@@ -65,7 +65,8 @@ def begin_request(extra: dict[str, Any], defaults: QuerySettings, *, autocommit:
     request = Begin(autocommit=autocommit)
     for bookmark in extra.get("bookmarks") or ():
         if bookmark is not None:  # some clients send nulls
-            request.bookmark = max(request.bookmark, bookmark_index(bookmark))
+            number = bookmark_index(bookmark)
+            request.bookmark = joined(request.bookmark, number) if request.bookmark else number
     if timeout_ms := extra.get("tx_timeout"):
         request.timeout_ms = min(max(timeout_ms, 0), 2**32 - 1)
     metadata, isolation = extra.get("tx_metadata"), defaults.isolation_level
@@ -106,15 +107,21 @@ def part_request(value: Any, statement: Statement) -> tuple[int, ReadPart]:
     """The server and the request for a value of ``rayft.part``. Raises ``RequestFailed``."""
     try:
         name, part, parts = value
-        server, gateway, transaction = map(int, name.split("/"))
-        numbers = (server, gateway, transaction, part, parts)
+        in_group, _, further = name.partition("@")
+        server, gateway, transaction, group = map(int, (*in_group.split("/"), further or "0"))
+        numbers = (group, server, gateway, transaction, part, parts)
         valid = all(type(n) is int and 0 <= n < 2**63 for n in numbers) and part < parts
     except (TypeError, ValueError, AttributeError):
         valid = False
     if not valid:
         raise _wrong(PART, f"[name, number, count], not {value!r:.100}")
     return server, ReadPart(
-        statement=statement, gateway=gateway, transaction=transaction, part=part, parts=parts
+        statement=statement,
+        gateway=gateway,
+        transaction=transaction,
+        part=part,
+        parts=parts,
+        group=group,
     )
 
 
@@ -127,7 +134,7 @@ def checked_key(key: Any) -> bytes:
 
 
 def bookmark_index(bookmark: Any) -> int:
-    """The log index in a bookmark. Raises ``RequestFailed``."""
+    """The number in a bookmark. Raises ``RequestFailed``."""
     index = index_of(bookmark) if isinstance(bookmark, str) else None
     if index is None:
         raise RequestFailed(

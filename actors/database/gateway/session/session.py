@@ -298,7 +298,8 @@ class Session:
         except RequestFailed as error:
             raise RequestFailed(error.code, f"No routing table. {error.message}") from None
         # Drivers look the table up under the name that they have asked for.
-        table = yield from self._delivery.routing_table(request.db or database)
+        delivery = yield from self._delivery.locator.locate(self.client, database)
+        table = yield from delivery.routing_table(request.db or database)
         self._succeed({"rt": table if request.db else home_routing_table(table, self._greeting)})
 
     # ----------------------------------------------------------------- transactions
@@ -331,9 +332,10 @@ class Session:
             return
         begin = transaction.begin
         if running or self._results or (begin.id and not begin.autocommit):
-            self._notify(Cancel(connection=self.client.number))
+            cancel = partial(Cancel, connection=self.client.number, group=transaction.group)
+            self._notify(cancel())
             if self.client.reader:
-                self._notify(Cancel(connection=self.client.number), self.client.reader)
+                self._notify(cancel(), self.client.reader)
         transaction.forget()
         self._results.clear()
         self._held = []
@@ -347,6 +349,7 @@ class Session:
                 yield from transaction.open(away=transaction.begin.read_only)
                 view, server = self._delivery.view, transaction.server
                 snapshot = f"{server}/{view.key}/{transaction.begin.id}"
+                snapshot += f"@{transaction.group}" if transaction.group else ""
             elif not pipelined and any(not key.startswith("rayft.") for key in metadata):
                 yield from transaction.open()  # its client has labelled it for SHOW TRANSACTIONS
         name = transaction.database or known_name(self._delivery, self.client, self._database)
@@ -374,7 +377,7 @@ class Session:
         self._succeed()
 
     def _end_transaction(self, *, commit: bool) -> Steps[int]:
-        """End the explicit transaction, and return the log index of its commit."""
+        """End the explicit transaction, and return the number of its bookmark."""
         transaction, index = self._transaction, 0
         assert transaction is not None
         if not commit:

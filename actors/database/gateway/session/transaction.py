@@ -18,6 +18,7 @@ from math import ceil, inf
 from msgspec import Struct
 
 from rayft.actors.base import formats
+from rayft.actors.base.bookmarks import INDEXES_PER_GROUP, place_of
 from rayft.actors.base.errors import NotDone, NotLeader
 from rayft.actors.database.databases.directory import DEFAULT_DATABASE
 from rayft.actors.database.gateway.cluster import error_texts
@@ -41,6 +42,7 @@ from rayft.actors.database.rpc.requests import (
     Rollback,
     Run,
     Statement,
+    StateRequest,
 )
 from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
@@ -71,6 +73,7 @@ class Transaction:
     """
 
     __slots__ = (
+        "_bookmark",
         "_client",
         "_deadline",
         "_delivery",
@@ -83,6 +86,7 @@ class Transaction:
         "_unwritten",
         "begin",
         "database",
+        "group",
         "server",
         "used",
     )
@@ -98,6 +102,8 @@ class Transaction:
         self.begin = begin
         self.database = ""  # the real name of its database, once a server has begun it
         self.server = 0  # the id of the server that has begun the transaction, or its reader; or 0
+        self.group = 0  # the group of that server, to which ``_delivery`` leads
+        self._bookmark = begin.bookmark  # with its group, which requests leave out
         self.used = False  # a statement has run on that server
         self._delivery = delivery
         self._client = client
@@ -157,20 +163,39 @@ class Transaction:
 
     def open(self, statement: Statement | None = None, *, away: bool = False) -> Steps[Reply]:
         """Have a server begin the transaction; with ``away``, a follower if there is one."""
-        begin, delivery = self.begin, self._delivery
-        begin.statement, answer = statement, None
-        if delivery.readers and not (begin.autocommit or begin.moved):
-            self._opening = opening_of(begin)
-        if (delivery.readers or delivery.reader_suspects) and delivery.readers.may_take(begin):
-            begin.timeout_ms = self._ms_left()
-            answer = yield from delivery.offer(self._client, begin)
-        if answer is None:
-            begin.timeout_ms = self._ms_left()
-            if begin.autocommit and not begin.read_only:
-                answer = yield from delivery.write(self._client, begin)
-            else:
-                answer = yield from delivery.read(self._client, begin, away=away)
-        return self._begun(answer)
+        begin, locator, redirects = self.begin, self._delivery.locator, 0
+        if (locator.has_groups or self._bookmark >= INDEXES_PER_GROUP) and not begin.moved:
+            self._turn_to((yield from locator.locate(self._client, begin.database)), begin)
+        begin.statement = statement
+        while True:
+            delivery, answer = self._delivery, None
+            if delivery.readers and not (begin.autocommit or begin.moved):
+                self._opening = opening_of(begin)
+            if (delivery.readers or delivery.reader_suspects) and delivery.readers.may_take(begin):
+                begin.timeout_ms = self._ms_left()
+                answer = yield from delivery.offer(self._client, begin)
+            if answer is None:
+                begin.timeout_ms = self._ms_left()
+                if begin.autocommit and not begin.read_only:
+                    answer = yield from delivery.write(self._client, begin)
+                else:
+                    answer = yield from delivery.read(self._client, begin, away=away)
+            if answer.reply.status in SUCCESSES or begin.moved:
+                return self._begun(answer)
+            other = yield from locator.redirect(
+                self._client, begin.database, delivery, answer.reply, redirects
+            )
+            if other is None:
+                return self._begun(answer)
+            self._turn_to(other, begin)
+            redirects += 1
+
+    def _turn_to(self, delivery: Delivery, request: StateRequest) -> None:
+        """Choose the transaction's group, and say in its terms how new a state must be."""
+        self._delivery, self.group = delivery, delivery.group
+        group, request.bookmark = place_of(self._bookmark)
+        if self._bookmark and group != self.group:
+            request.bookmark = request.staleness_ms_max = 0
 
     def _begun(self, answer: Answer) -> Reply:
         begin, delivery = self.begin, self._delivery
@@ -200,23 +225,31 @@ class Transaction:
             statement=statement,
             database=self.begin.database,
             read_only=True,
-            bookmark=self.begin.bookmark,
             timeout_ms=self.begin.timeout_ms,
         )
-        delivery, answer = self._delivery, None
-        if delivery.readers:
-            answer = yield from delivery.offer(self._client, request)
-        if answer is None:
-            answer = yield from delivery.read(self._client, request)
-        self.server = answer.server
-        return Result(self._checked(answer.reply), request.id, self.server)
+
+        def send(delivery: Delivery) -> Steps[Reply]:
+            self._turn_to(delivery, request)
+            answer = None
+            if delivery.readers:
+                answer = yield from delivery.offer(self._client, request)
+            if answer is None:
+                answer = yield from delivery.read(self._client, request)
+            self.server = answer.server
+            return answer.reply
+
+        reply = yield from self._delivery.locator.follow(self._client, request.database, send)
+        return Result(self._checked(reply), request.id, self.server)
 
     def read_part(self, server: int, request: ReadPart) -> Steps[Result]:
         """Read a part of a query's rows in another transaction's snapshot, which ``server`` has.
 
         A reader of this machine runs it if that has the same state of the database.
         """
-        delivery, answer = self._delivery, None
+        delivery, answer = self._delivery.locator.deliveries.get(request.group), None
+        if delivery is None:
+            raise RequestFailed(codes.TRANSACTION_TERMINATED, error_texts.PARTS_LOST)
+        self._delivery, self.group = delivery, delivery.group
         request.timeout_ms, known = self.begin.timeout_ms, delivery.view.servers.get(server)
         if delivery.readers and known and known.introduction.format >= formats.READS_IN_PARTS:
             request.for_reader = True
@@ -255,7 +288,7 @@ class Transaction:
         return result.reply
 
     def commit(self) -> Steps[int]:
-        """Commit an explicit transaction, and return the log index for its bookmark.
+        """Commit an explicit transaction, and return the number of its bookmark.
 
         A transaction that has only read is committed in the gateway, unless its server may have
         ended it.
@@ -265,19 +298,20 @@ class Transaction:
         delivery, identity = self._delivery, self.begin.id
         intact = identity in delivery.open_transactions and delivery.view.clock() < self._deadline
         self.forget()
+        base = self.group * INDEXES_PER_GROUP
         if self._unwritten and intact:
-            self._notify(Release(transaction=identity), self.server)
-            return self._index
+            self._notify(Release(transaction=identity, group=self.group), self.server)
+            return base + self._index
         request = Commit(transaction=identity)
         if self.server < 0:
-            return self._checked((yield from self._ask(request, self.server))).index
+            return base + self._checked((yield from self._ask(request, self.server))).index
         if (packed := self._client.metadata) is not self._metadata:
             own = packed and own_metadata(unpack(packed, 0, RESULTS)[0])
             request.metadata = own or Packer().pack({})
         reply = yield from delivery.commit(self._client, request, self.server, self._term)
         if reply.status in _NOT_COMMITTED:
             raise leader_switched()
-        return self._checked(reply).index
+        return base + self._checked(reply).index
 
     def rollback(self) -> Steps[None]:
         """Roll an explicit transaction back. If its server is lost, nothing of it is left."""
@@ -295,7 +329,7 @@ class Transaction:
         """Drop what the gateway keeps of the transaction."""
         self._delivery.open_transactions.discard(self.begin.id)
         if self._left:
-            self._notify(Release(transaction=self.begin.first_id), self._left)
+            self._notify(Release(transaction=self.begin.first_id, group=self.group), self._left)
             self._left = 0
 
     def _ask(self, request: Request, server: int) -> Steps[Reply]:

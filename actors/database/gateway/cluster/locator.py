@@ -1,0 +1,123 @@
+"""Finds the group that has a database. It does no I/O.
+
+A gateway only keeps hints. A group that is asked for a database of another one does nothing, and
+names that one (``rpc/redirects.py``). So a wrong hint costs one more request, and no server takes
+part in the requests of other groups.
+
+Without a hint, or if the hinted group has no leader, a server is asked what it knows. That needs no
+majority, so a group without one holds up no database of another group.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections import OrderedDict
+from collections.abc import Callable, Hashable
+from typing import TYPE_CHECKING, Final
+
+from rayft.actors.base import limits
+from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE
+from rayft.actors.database.gateway.cluster.client import Client
+from rayft.actors.database.gateway.cluster.database_names import DatabaseNames
+from rayft.actors.database.gateway.cluster.steps import Pause, ServerLost, Steps
+from rayft.actors.database.rpc.redirects import is_redirect
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.actors.database.rpc.requests import ANY_STALENESS, FindDatabase
+from rayft.bolt import status as codes
+
+if TYPE_CHECKING:
+    from rayft.actors.database.gateway.cluster.delivery import Delivery
+
+__all__ = ["Locator"]
+
+# Each hint takes some 200 bytes. The oldest is forgotten first.
+HINTS_MAX: Final = 65_536
+# While a database is between two groups, a request is sent so often, with such pauses.
+REDIRECTS_MAX: Final = 400
+REDIRECT_SECONDS: Final = 0.05
+_NOT_FOUND: Final = codes.DATABASE_NOT_FOUND.encode()
+
+
+class Locator:
+    """What the deliveries of one gateway share. ``delivery_of`` finds or makes that of a group."""
+
+    def __init__(self, delivery_of: Callable[[int], Delivery]) -> None:
+        self.delivery_of = delivery_of
+        self.deliveries: dict[int, Delivery] = {}  # by group
+        self.has_groups = False  # a further group is known
+        self.request_ids = itertools.count(1)  # the names of transactions are made of them
+        self.database_names = DatabaseNames()
+        self._hints: OrderedDict[Hashable, int] = OrderedDict()
+
+    def add(self, delivery: Delivery) -> None:
+        self.deliveries[delivery.group] = delivery
+        self.has_groups = len(self.deliveries) > 1
+
+    def by_health(self) -> list[Delivery]:
+        """The deliveries in the order of their groups, but those without a leader last."""
+        return sorted(self.deliveries.values(), key=lambda d: (not d.view.serving_leader, d.group))
+
+    def locate(self, client: Client, name: str, *, anew: bool = False) -> Steps[Delivery]:
+        """The delivery of the group that probably has a database; "" is the home database."""
+        if not self.has_groups or name == SYSTEM_DATABASE:
+            return self.deliveries[0]
+        hint = self._hints.get(_key(client, name))
+        if hint is not None and not anew and self.deliveries[hint].view.serving_leader:
+            return self.deliveries[hint]
+        for delivery in self.by_health():
+            reply = yield from _find(delivery, client, name.partition(SEPARATOR)[0])
+            if is_redirect(reply):
+                return self._remember(client, name, reply.index)
+            if reply.status is Status.DONE:
+                return self._remember(client, name, delivery.group)
+            is_final = delivery.group == 0 and delivery.view.serving_leader
+            if reply.status is Status.FAILED and (is_final or reply.head != _NOT_FOUND):
+                return delivery
+        return self.deliveries[hint or 0]
+
+    def redirect(
+        self, client: Client, name: str, asked: Delivery, reply: Reply, count: int
+    ) -> Steps[Delivery | None]:
+        """Where to send a request after ``count`` redirects and this reply; None if it is final."""
+        if is_redirect(reply) and count < REDIRECTS_MAX:
+            if count:
+                yield Pause(REDIRECT_SECONDS)
+            return self._remember(client, name, reply.index)
+        if reply.head == _NOT_FOUND and asked.group and not count:
+            # The name may have been given to a database of another group a moment ago.
+            self._hints.pop(_key(client, name), None)
+            found = yield from self.locate(client, name)
+            return None if found is asked else found
+        return None
+
+    def follow(
+        self, client: Client, name: str, send: Callable[[Delivery], Steps[Reply]]
+    ) -> Steps[Reply]:
+        """Have ``send`` ask the group of a database, and return that group's reply."""
+        delivery, count = (yield from self.locate(client, name)), 0
+        while True:
+            reply = yield from send(delivery)
+            other = yield from self.redirect(client, name, delivery, reply, count)
+            if other is None:
+                return reply
+            delivery, count = other, count + 1
+
+    def _remember(self, client: Client, name: str, group: int) -> Delivery:
+        self._hints[_key(client, name)] = group
+        if len(self._hints) > HINTS_MAX:
+            self._hints.popitem(last=False)
+        return self.delivery_of(group)
+
+
+def _key(client: Client, name: str) -> Hashable:
+    """Branches and past states are where their database is. Each user has a home of its own."""
+    return name.partition(SEPARATOR)[0] or (client.impersonated or client.login.name,)
+
+
+def _find(delivery: Delivery, client: Client, name: str) -> Steps[Reply]:
+    request = FindDatabase(database=name, read_only=True, staleness_ms_max=ANY_STALENESS)
+    server, seconds = delivery.view.best_informed, limits.INFORMATION_SECONDS_MAX
+    try:
+        return (yield from delivery.ask(client, request, server, 0, seconds))
+    except (ServerLost, TimeoutError):
+        return Reply(request.id, Status.LOST)

@@ -1,0 +1,50 @@
+"""The refusals by which a server sends a gateway to the group that has a database.
+
+Each says that nothing was done. A gateway sends a request that begins something again
+(``gateway/cluster/locator.py``). The client of an open transaction gets the error, and retries.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from rayft.actors.database.rpc.replies import Reply, Status
+from rayft.bolt import status as codes
+from rayft.graph.errors import GraphError
+
+__all__ = ["Redirect", "elsewhere", "is_redirect", "moving"]
+
+_DETAIL: Final = b"DatabaseInAnotherGroup"
+
+
+class Redirect(GraphError):
+    """This group does not serve the database now. ``group`` does; None if that is not decided."""
+
+    def __init__(self, group: int | None) -> None:
+        super().__init__(
+            "The database is moving to another group of servers, or has just moved. Nothing of "
+            "the transaction was done; run it again.",
+            code=codes.LEADER_SWITCH,
+        )
+        self.group = group
+
+    def reply(self, request_id: int, own_group: int) -> Reply:
+        """The reply that carries this error. Its ``index`` is the group to ask next."""
+        group = own_group if self.group is None else self.group
+        code, message = self.code.encode(), self.message.encode()
+        return Reply(request_id, Status.FAILED, group, head=code, body=message, tail=_DETAIL)
+
+
+def elsewhere(group: int) -> Redirect:
+    """The error for a database that lives in another group."""
+    return Redirect(group)
+
+
+def moving() -> Redirect:
+    """The error for a database that is arriving or leaving. The gateway asks here again."""
+    return Redirect(None)
+
+
+def is_redirect(reply: Reply) -> bool:
+    """Whether a reply carries a ``Redirect``."""
+    return reply.tail == _DETAIL
