@@ -58,6 +58,7 @@ __all__ = [
     "DATABASES",
     "DIALECT_OPTION",
     "ELEMENT_IDS",
+    "GROUPS",
     "IDENTITIES",
     "KEPT_TRIGGER_RUNS",
     "LABEL_SETS",
@@ -129,6 +130,8 @@ READER_TRANSACTIONS = 6
 
 # From here on one of Memgraph's rules may be for a set of labels (``Privilege.label_set``).
 LABEL_SETS = 7
+# From here on a cluster may have further groups (``groups/DESIGN.md``).
+GROUPS = 7
 
 
 def require(needed: int, in_force: int, what: str) -> None:

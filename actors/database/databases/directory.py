@@ -14,8 +14,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, TypeVar
 
-from msgspec import MsgspecError, Struct, convert, json, structs
+from msgspec import MsgspecError, Struct, convert, json, structs, to_builtins
 
+from rayft.actors.database.databases.catalog import FIRST_GROUP, NO_GROUPS, Catalog, numbers_of
 from rayft.bolt import status as codes
 from rayft.graph.errors import GraphError
 
@@ -70,6 +71,9 @@ class DatabaseRecord(Struct, frozen=True, array_like=True, gc=False):
     # While time to live runs in its graph: the period and the first run (``graph/storage/ttl.py``).
     ttl_runs: tuple[int, int] | None = None
     dialect: str | None = None  # one of ``DIALECTS``; None leaves that to the servers' flag
+    # The group that holds it, and how often it has moved. A branch is where its parent is.
+    group: int = FIRST_GROUP
+    move_count: int = 0
 
     @property
     def is_branch(self) -> bool:
@@ -93,6 +97,7 @@ class DirectoryChange(Struct, frozen=True, array_like=True, gc=False):
     dropped: tuple[int, ...] = ()
     inherited: bool | None = None  # a new value for ``Directory.inherited``
     as_of: int = 0  # if a new branch begins in its parent's past, the log index of that state
+    catalog: Catalog | None = None  # a new value for ``Directory.catalog``
 
     def encode(self) -> bytes:
         return json.encode(self)
@@ -110,6 +115,8 @@ class _Stored(Struct):
     records: list[DatabaseRecord]
     next_number: int
     inherited: bool
+    catalog: Catalog = NO_GROUPS
+    group: int = FIRST_GROUP
 
 
 class Directory:
@@ -118,15 +125,29 @@ class Directory:
     ``inherited`` says that the default database had data when the cluster was upgraded to several
     databases. Programs that fall back to it when CREATE DATABASE fails must go on doing so, until
     the operator removes the option ``fallback`` (``changes.py``).
+
+    ``group`` is the group whose directory this is. It also lists the databases of the other groups
+    in the ``catalog``, but not their branches.
     """
 
-    __slots__ = ("_branches", "_by_name", "_by_number", "_expiring", "inherited", "next_number")
+    __slots__ = (
+        "_branches",
+        "_by_name",
+        "_by_number",
+        "_expiring",
+        "catalog",
+        "group",
+        "inherited",
+        "next_number",
+    )
 
     def __init__(
         self,
         records: Iterable[DatabaseRecord] = (FIRST,),
         next_number: int = 1,
         inherited: bool = False,
+        catalog: Catalog = NO_GROUPS,
+        group: int = FIRST_GROUP,
     ) -> None:
         # Both tables are divided into parts, so that a change copies only a few small ones.
         self._by_number: dict[int, dict[int, DatabaseRecord]] = {}  # by ascending part
@@ -137,6 +158,8 @@ class Directory:
                 self._by_name.setdefault(hash(name) % _PARTS, {})[name] = record
         self.next_number = next_number
         self.inherited = inherited
+        self.catalog = catalog
+        self.group = group
         self._branches: list[DatabaseRecord] | None = None
         self._expiring: list[DatabaseRecord] | None = None
 
@@ -150,11 +173,6 @@ class Directory:
     @property
     def default(self) -> DatabaseRecord:
         return self._by_name[hash(DEFAULT_DATABASE) % _PARTS][DEFAULT_DATABASE]
-
-    @property
-    def dropped_count(self) -> int:
-        """How many databases were ever dropped or replaced."""
-        return self.next_number - len(self)
 
     @property
     def name_count(self) -> int:
@@ -175,12 +193,16 @@ class Directory:
             self._expiring = [record for record in self if record.ttl_runs is not None]
         return self._expiring
 
+    def holds(self, record: DatabaseRecord) -> bool:
+        """Whether this directory's group has the graph of one of its records."""
+        return record.group == self.group or record.is_branch
+
     def branches_of(self, parent: DatabaseRecord) -> list[DatabaseRecord]:
         return [record for record in self.branches if record.parent == parent.number]
 
     def without_branches(self) -> Directory:
         kept = (record for record in self if not record.is_branch)
-        return Directory(kept, self.next_number, self.inherited)
+        return Directory(kept, self.next_number, self.inherited, self.catalog, self.group)
 
     def named(self, name: str) -> DatabaseRecord | None:
         """The database with a name or alias, in any case. ``alias@name`` finds a branch, too."""
@@ -203,7 +225,7 @@ class Directory:
     def changed(self, change: DirectoryChange) -> Directory:
         """The directory after a change."""
         inherited = self.inherited if change.inherited is None else change.inherited
-        new = Directory((), self.next_number, inherited)
+        new = Directory((), self.next_number, inherited, change.catalog or self.catalog, self.group)
         new._by_number, new._by_name = self._by_number.copy(), self._by_name.copy()
         for number in (*change.dropped, *(record.number for record in change.stored)):
             if (before := self.numbered(number)) is not None:
@@ -215,27 +237,37 @@ class Directory:
             _put(new._by_number, record.number // _PARTS, record.number, record)
             for name in record.names:
                 _put(new._by_name, hash(name) % _PARTS, name, record)
-            new.next_number = max(new.next_number, record.number + 1)
+            if not new.catalog.version or record.number in numbers_of(self.group):
+                new.next_number = max(new.next_number, record.number + 1)
+        if new.catalog.version:  # numbers of other groups come in any order
+            for part in {record.number // _PARTS for record in change.stored}:
+                new._by_number[part] = dict(sorted(new._by_number[part].items()))
+            new._by_number = dict(sorted(new._by_number.items()))
         return new
+
+    def _head(self) -> dict[str, Any]:
+        head: dict[str, Any] = {"next_number": self.next_number, "inherited": self.inherited}
+        if self.catalog != NO_GROUPS:
+            head |= {"catalog": to_builtins(self.catalog, str_keys=True), "group": self.group}
+        return head
 
     def fields(self) -> dict[str, Any]:
         """The directory as values that JSON can hold."""
         records = list(map(structs.astuple, self))
-        return {"records": records, "next_number": self.next_number, "inherited": self.inherited}
+        return {"records": records, **self._head()}
 
     @staticmethod
     def of(fields: Mapping[str, Any]) -> Directory:
         """The directory that had these ``fields``. Raises ``ValueError`` if they are damaged."""
         try:
-            stored = convert(fields, _Stored)
+            stored = convert(fields, _Stored, str_keys=True)
         except MsgspecError as error:
             raise ValueError(f"the directory of databases is damaged: {error}") from error
-        return Directory(stored.records, stored.next_number, stored.inherited)
+        return Directory(*structs.astuple(stored))
 
     def pages(self) -> list[Mapping[Any, Any]]:
         """The directory for a checkpoint. A page of records is one object until it changes."""
-        head = {"next_number": self.next_number, "inherited": self.inherited}
-        return [head, *self._by_number.values()]
+        return [self._head(), *self._by_number.values()]
 
     @staticmethod
     def of_pages(pages: Sequence[Mapping[Any, Any]]) -> Directory:

@@ -488,6 +488,7 @@ class Databases:
         self.suspended: set[int] = set()
         self.damage_error = damage_error  # for a suspended one, by its number
         self.restored_count = 0
+        self._dropped_count = 0
         # Each with the log index of the next one, while they are kept (``kept_views.py``).
         self.replaced_views: deque[tuple[Database, View, int]] | None = None
         self.open: dict[Database, None] = {}  # an ordered set
@@ -509,7 +510,7 @@ class Databases:
     @property
     def dropped_count(self) -> int:
         """A number that rises whenever a database or a part of a past is given up."""
-        return self.directory.dropped_count + self.pasts.shelf.removed_count + self.restored_count
+        return self._dropped_count + self.pasts.shelf.removed_count + self.restored_count
 
     def get(self, number: int) -> Database | None:
         """The database with a number, or the base of a branch."""
@@ -702,6 +703,7 @@ class Databases:
                 for listed in (self.branched, self.uncompacted, self.uncompared, self.unswept):
                     listed.pop(database, None)
                 database.drop()
+                self._dropped_count += 1
 
     def roots(self) -> ChangedRoots:
         """The committed graphs by number. A database that was never written has none."""

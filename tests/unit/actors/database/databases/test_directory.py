@@ -48,7 +48,7 @@ def test_names_stay_unique_numbers_are_never_used_again_and_old_values_stay() ->
         assert numbers == sorted(set(numbers) - gone) and len(numbers) <= 6
         assert directory.named("memgraph") is directory.default
         assert before.encode() == encoded
-    assert directory.dropped_count == len(gone) > 128
+    assert directory.next_number - len(directory) == len(gone) > 128
     assert list(Directory.decode(directory.encode())) == list(directory)
 
 

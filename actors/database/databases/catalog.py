@@ -1,0 +1,70 @@
+"""The catalog of a cluster's groups: an immutable part of the directory (``groups/DESIGN.md``)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec import Struct, json, structs
+
+__all__ = ["FIRST_GROUP", "GROUP_MAX", "NO_GROUPS", "Catalog", "GroupRecord", "numbers_of"]
+
+FIRST_GROUP: Final = 0
+# The log has 32 bits for the number of a database. Each group gives out a range of them.
+_FIRST_GROUP_NUMBERS: Final = 2**28
+_GROUP_NUMBERS: Final = 2**24
+GROUP_MAX: Final = (2**32 - _FIRST_GROUP_NUMBERS) // _GROUP_NUMBERS
+
+
+class GroupRecord(Struct, frozen=True, omit_defaults=True):
+    """A group's entry in the catalog. The first group's entry names no servers."""
+
+    number: int
+    uuid: str = ""
+    founders: tuple[int, ...] = ()  # the voters with which its log begins
+    servers: tuple[int, ...] = ()  # the hosts that are to run it; the first one should lead
+    draining: bool = False  # it gets no new databases
+    needed: int = 0  # the version of the last change that is not acknowledged without this group
+
+
+class Catalog(Struct, frozen=True, omit_defaults=True):
+    """The groups of a cluster, and the hosts of the further ones."""
+
+    groups: tuple[GroupRecord, ...] = (GroupRecord(FIRST_GROUP),)  # by ascending number
+    addresses: dict[int, str] = {}  # host:rpc_port by server id; never changed in place
+    next_group: int = 1
+    # The first group's log index of the last change of the shared state, and that group's id.
+    # Both are set when the change is applied, from the first CREATE GROUP on.
+    version: int = 0
+    cluster_id: str = ""
+
+    @property
+    def further(self) -> tuple[GroupRecord, ...]:
+        """All groups but the first."""
+        return self.groups[1:]
+
+    def group(self, number: int) -> GroupRecord | None:
+        return next((group for group in self.groups if group.number == number), None)
+
+    def with_group(self, group: GroupRecord) -> Catalog:
+        """The catalog with a new or altered group."""
+        groups = {one.number: one for one in (*self.groups, group)}
+        next_group = max(self.next_group, group.number + 1)
+        return structs.replace(self, groups=tuple(groups.values()), next_group=next_group)
+
+    def encode(self) -> bytes:
+        return json.encode(self)
+
+    @staticmethod
+    def decode(data: bytes) -> Catalog:
+        """The catalog that ``encode`` wrote. Raises ``msgspec.DecodeError`` if it is damaged."""
+        return json.decode(data, type=Catalog)
+
+
+# The catalog of a cluster that has never had a further group.
+NO_GROUPS: Final = Catalog()
+
+
+def numbers_of(group: int) -> range:
+    """The numbers that a group gives to new databases and branches."""
+    end = _FIRST_GROUP_NUMBERS + group * _GROUP_NUMBERS
+    return range(end - _GROUP_NUMBERS if group else 0, end)
