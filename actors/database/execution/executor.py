@@ -428,7 +428,8 @@ class Executor:
         past = self.databases.pasts.get(database.record.number)
         if past is None:
             return None
-        return Window(database.record, past, int(self.runtime.time_of_day() * 1000))
+        now_ms = int(self.runtime.time_of_day() * 1000)
+        return Window(database.record, past, now_ms, self.databases.directory.group)
 
     def _authorize(self, transaction: OpenTransaction, right: Right, name: str) -> None:
         self.guard.authorize(transaction.request, transaction.database.record, right, name)

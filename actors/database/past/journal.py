@@ -35,6 +35,9 @@ class Mark(NamedTuple):
     nodes: int = 0
     relationships: int = 0
 
+    def shifted(self, by: int) -> Mark:
+        return self._replace(log_index=self.log_index + by) if by else self
+
 
 def appended(journal: ChangeLog, mark: Mark, write_sets: Sequence[bytes]) -> ChangeLog:
     """The journal with a record of the write sets that lead to the state at ``mark``."""
@@ -44,10 +47,10 @@ def appended(journal: ChangeLog, mark: Mark, write_sets: Sequence[bytes]) -> Cha
     return journal.appended(b"".join(parts))
 
 
-def records(journal: ChangeLog) -> Iterator[tuple[Mark, bytes]]:
+def records(journal: ChangeLog, shift: int) -> Iterator[tuple[Mark, bytes]]:
     """Yield each record with its mark, the oldest first. Raises ``CorruptionError``."""
     for _, record in journal.transactions(0):
-        yield Mark(*_MARK.unpack_from(record)), record
+        yield Mark(*_MARK.unpack_from(record)).shifted(shift), record
 
 
 def write_sets_of(record: bytes) -> Iterator[WriteSet]:

@@ -6,16 +6,20 @@ deletion or a new index is never replayed.
 
 Servers may divide a past into different periods. What they agree on is ``Past.oldest``, which only
 log entries move, and that they have every state from there on.
+
+The states that a database had in other groups have negative indexes, in the same order. Its *stays*
+translate between those and the bookmarks that clients got there.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec import Struct, msgpack
 
+from rayft.actors.base.bookmarks import bookmark_of, place_of
 from rayft.actors.database.databases.positions import Position
 from rayft.actors.database.past.journal import (
     Mark,
@@ -61,11 +65,23 @@ class Period(Struct, array_like=True, gc=False):
     first_ms: int = 0  # the time of the journal's first record
     # Its root and its journal have the triggers with their backlogs, and without their errors.
     has_triggers: bool = False
+    shift: int = 0  # is added to the log indexes in the journal
+
+
+class Stay(NamedTuple):
+    """The entries of a group's log during which that group held the database."""
+
+    group: int
+    first: int
+    last: int
+    shift: int  # is added to these log indexes to give those of the past
 
 
 class _Stored(Struct, array_like=True):
     oldest: Mark
     periods: tuple[Period, ...]
+    stays: tuple[Stay, ...] = ()
+    arrived: int = 0
 
 
 def database_of(number: int) -> int:
@@ -106,6 +122,8 @@ class Past:
         self.number = number
         self.oldest = Mark(0, 0)
         self.periods: tuple[Period, ...] = ()
+        self.stays: tuple[Stay, ...] = ()  # before the last move, the oldest first
+        self.arrived = 0  # the log index at which the database moved here
         self.sizes: dict[int, int] = {}  # the bytes of periods by their serials (``space.py``)
         self.measured = b""  # the ``stored_name`` that those are for
         self._shelf = shelf
@@ -181,6 +199,17 @@ class Past:
         count = max(self._place(Position.at_index(oldest.log_index)), 0)
         self._release(self.periods[:count])
         self.periods = self.periods[count:]
+        self.stays = tuple(s for s in self.stays if s.last + s.shift >= self.oldest.log_index)
+
+    def arrive(self, group: int, last: int, index: int) -> None:
+        """Renumber a past that ends at ``last`` in a group's log, and goes on here at ``index``."""
+        by = -last - 1
+        stays = *self.stays, Stay(group, self.arrived, last, 0)
+        self.stays = tuple(stay._replace(shift=stay.shift + by) for stay in stays)
+        self.oldest, self.arrived = self.oldest.shifted(by), index
+        for period in self.periods:
+            period.start, period.end = period.start.shifted(by), period.end.shifted(by)
+            period.shift += by
 
     def drop(self) -> None:
         """Let go of everything. The past must not be used afterwards."""
@@ -193,6 +222,23 @@ class Past:
                 self._shelf.remove(number)
 
     # ----------------------------------------------------------------- reading
+
+    def translated(self, position: Position, own_group: int) -> Position | None:
+        """A client's position by this past's indexes; None if the database was elsewhere then."""
+        if not position.is_index:
+            return position
+        group, index = place_of(position.value)
+        for stay in (Stay(own_group, self.arrived, index, 0), *self.stays):
+            if stay.group == group and stay.first <= index <= stay.last:
+                return position._replace(value=index + stay.shift)
+        return None
+
+    def bookmark(self, mark: Mark, own_group: int) -> str:
+        """The bookmark that names a state."""
+        for stay in self.stays:
+            if mark.log_index <= stay.last + stay.shift:
+                return bookmark_of(mark.log_index - stay.shift, stay.group)
+        return bookmark_of(mark.log_index, own_group)
 
     def _place(self, position: Position) -> int:
         """The place of the period that has a position; -1 if that is before all of them."""
@@ -220,7 +266,8 @@ class Past:
         """Yield the marks of all states, the newest first. Raises ``CorruptionError``."""
         last = None
         for period in reversed(self.periods):
-            journaled = [mark for mark, _ in records(journal_in(self.journal_of(period)))]
+            journal = journal_in(self.journal_of(period))
+            journaled = [mark for mark, _ in records(journal, period.shift)]
             for mark in (*reversed(journaled), period.start):
                 if mark.log_index < self.oldest.log_index:
                     return
@@ -243,8 +290,14 @@ class Past:
     def save(self) -> None:
         """Put the list of periods and the open journal on the shelf, for a checkpoint."""
         self._save_journal()
-        listed = msgpack.encode(_Stored(self.oldest, self.periods))
+        listed = msgpack.encode(_Stored(self.oldest, self.periods, self.stays, self.arrived))
         self._shelf.put(self._numbers(0)[0], as_root(ChangeLog().appended(listed)))
+
+    def saved_roots(self) -> dict[int, Root | StoredRoot]:
+        """All roots from which ``load`` makes this past again, by their numbers."""
+        self.save()
+        numbers = (n for s in (0, *(p.serial for p in self.periods)) for n in self._numbers(s))
+        return {n: root for n in numbers if (root := self._shelf.get(n)) is not None}
 
     def move_to(self, shelf: Shelf) -> None:
         """Put this past's roots on another shelf, and use that one from now on."""
@@ -273,6 +326,7 @@ class Past:
         for _, listed in journal_in(self._shelf.get(self._numbers(0)[0])).transactions(0):
             stored = msgpack.decode(listed, type=_Stored)
             self.oldest, self.periods = stored.oldest, stored.periods
+            self.stays, self.arrived = stored.stays, stored.arrived
             last = self.periods[-1]
             self._open = last.serial, in_memory(journal_in(self.roots_of(last)[1]))
         return bool(self.periods)

@@ -74,6 +74,13 @@ class Pasts:
             self._unsaved.pop(past, None)
             self._built = {state: used for state, used in self._built.items() if state.past != past}
 
+    def load(self, number: int) -> Past | None:
+        """Take a past whose roots were put on the shelf. Raises ``CorruptionError``."""
+        if not (past := Past(number, self.shelf)).load():
+            return None
+        self._by_number[number], self._unsaved[past] = past, None
+        return past
+
     def take_over(self, number: int, others: Pasts) -> None:
         """Replace a database's past by the one in ``others``, which loses it."""
         self.end(number)
@@ -98,7 +105,9 @@ class Pasts:
                 root, start = state.root, state.start
         assert root is not None, "a period has its root until it is forgotten"
         journal = past.journal_of(period)
-        return Recipe(past, position, root, start, journal, end or past.latest, present)
+        return Recipe(
+            past, position, root, start, journal, end or past.latest, present, period.shift
+        )
 
     def root_at(self, record: DatabaseRecord, index: int, present: Root) -> Root:
         """A database's graph at a log index that an entry names. Raises ``GraphError``."""

@@ -53,6 +53,7 @@ class Recipe:
     journal: Root | StoredRoot | None
     end: Mark  # the start of the state behind the journal's last one
     present: Root  # the committed graph
+    shift: int  # of the journal's log indexes
 
     def build(self, check: Callable[[], None] = lambda: None) -> State:
         """Replay the journal up to the position. ``check`` is called often, and may raise."""
@@ -60,7 +61,7 @@ class Recipe:
         root = opened(self.root, partial(index_from, self.present)).fork()
         root.database = self.present.database
         start, end = self.start, self.end
-        for mark, record in records(journal_in(self.journal)):
+        for mark, record in records(journal_in(self.journal), self.shift):
             if not self.position.includes(*mark[:2]):
                 end = mark
                 break
@@ -78,17 +79,28 @@ class Window(NamedTuple):
     record: DatabaseRecord
     past: Past
     now_ms: int
+    group: int  # that holds the database
 
     @property
     def oldest_ms(self) -> int:
         return max(self.past.oldest.time_ms, self.now_ms - 1000 * self.record.past_seconds)
+
+    def translated(self, position: Position) -> Position:
+        """A client's position by the indexes of the past. Raises ``GraphError``."""
+        if (found := self.past.translated(position, self.group)) is None:
+            raise _unavailable(
+                f"The bookmark {position.text} is of a group of servers that did not hold the "
+                f"database '{self.record.name}' then, or its state is no longer kept. Use the "
+                "bookmark of a write to this database, or name a moment"
+            )
+        return found
 
     def check_position(self, position: Position, applied_index: int) -> None:
         """Raise ``GraphError`` if a position is in the future, or is known to be too old."""
         if position.is_index and position.value > applied_index:
             raise _unavailable(
                 f"The bookmark {position.text} is in the future: this cluster's newest one is "
-                f"{Position.at_index(applied_index).text}. Use a bookmark of this cluster"
+                f"{bookmark_of(applied_index, self.group)}. Use a bookmark of this cluster"
             )
         if not position.is_index and position.value > max(self.now_ms, self.past.latest.time_ms):
             raise _unavailable(
@@ -121,14 +133,15 @@ class Window(NamedTuple):
 
 def listed_states(window: Window) -> Iterator[tuple[Any, ...]]:
     """Yield a row of ``rayft.past.states`` for each state that can be read, the newest first."""
+    bookmark = partial(window.past.bookmark, own_group=window.group)
     for mark, earlier in pairwise(chain(window.past.marks(), [None])):
         assert mark is not None, "only the last one is"
-        row = datetime_of(mark.time_ms), bookmark_of(mark.log_index)
+        row = datetime_of(mark.time_ms), bookmark(mark)
         if earlier is None or mark.time_ms < window.oldest_ms:
             yield *row, None, mark.nodes, mark.relationships, None, None
             return
         changes = mark.nodes - earlier.nodes, mark.relationships - earlier.relationships
-        yield *row, bookmark_of(earlier.log_index), mark.nodes, mark.relationships, *changes
+        yield *row, bookmark(earlier), mark.nodes, mark.relationships, *changes
 
 
 def not_kept(name: str) -> GraphError:

@@ -326,7 +326,7 @@ class Dispatcher:
             self._backups.begin(context, place, replica.format)
 
         def begin_in_past(state: State) -> None:
-            place = LogPlace(state.last_index, replica.applied_term, replica.cluster_id)
+            place = LogPlace(max(state.last_index, 0), replica.applied_term, replica.cluster_id)
             self._backups.begin(context, place, replica.format, state.root)
 
         def on_view(context: RequestContext, view: View) -> None:
@@ -402,7 +402,7 @@ class Dispatcher:
         request, machine = context.request_as(requests.ShowPast), self._machine
 
         def row(database: Database) -> list[Any]:
-            record, past, _ = window = machine.commands.past_states.window(database)
+            record, past, *_ = window = machine.commands.past_states.window(database)
             sizes = used_bytes(past), limit_of(record, past)
             return [record.name, record.past_seconds, window.oldest_ms, *sizes]
 

@@ -52,7 +52,8 @@ class PastStates:
     def is_settled(self, database: Database, position: Position) -> bool:
         """Whether this server has a later write, so that no entry can alter a position's state."""
         past = self._replica.pasts.get(database.record.number)
-        return past is not None and not position.includes(*past.latest[:2])
+        own = past and past.translated(position, self._replica.databases.directory.group)
+        return past is not None and own is not None and not own.includes(*past.latest[:2])
 
     def window(self, database: Database) -> Window:
         """What can be read of a database's past now. Raises ``GraphError`` if it keeps none."""
@@ -86,6 +87,7 @@ class PastStates:
         replica, (context, database, position, then) = self._replica, wanted
         try:
             window, index = self.window(database), replica.applied_index
+            position = window.translated(position)
             window.check_position(position, index)
             found = replica.pasts.find(window.past, position, database.view(), index)
             if isinstance(found, State):
