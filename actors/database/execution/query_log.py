@@ -26,6 +26,7 @@ from rayft.actors.database.execution.context import UNBOUND, RequestContext
 from rayft.actors.database.execution.database import Databases
 from rayft.actors.database.execution.failures import for_client
 from rayft.actors.database.execution.stages import ENDED
+from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import SUCCESSES, Reply, Status
 from rayft.actors.database.rpc.requests import Begin, Commit, Discard, Pull, ReadPart, Request, Run
 from rayft.actors.database.statements.query_totals import Totals, query_id
@@ -136,8 +137,10 @@ class QueryLog:
         is_small = seconds < self._slow_seconds and run_seconds < _EXAMINED_SECONDS
         if entry is not None and is_small and reply.status is _DONE:
             entry.add_small(reply.rows, seconds, seconds - run_seconds)
-        elif reply.status in SUCCESSES or reply.status is Status.FAILED:  # others are sent again
-            self._add(_Call(context, query), context, reply, now)
+        elif reply.status in SUCCESSES or (
+            reply.status is Status.FAILED and not is_redirect(reply)
+        ):
+            self._add(_Call(context, query), context, reply, now)  # others are sent again
 
     def totals_of(self, bound: Bound) -> TextTotals | None:
         """A statement's totals, for whoever runs it without a request; None if it has none yet."""

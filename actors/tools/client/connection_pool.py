@@ -27,6 +27,7 @@ from rayft.actors.tools.client.bolt_connection import (
 from rayft.actors.tools.client.discovery import AnyOf, Fixed, Place, refused
 from rayft.actors.tools.client.errors import NotReachable
 from rayft.actors.tools.client.handle_result import Rows
+from rayft.actors.tools.client.seen_states import SeenStates
 
 __all__ = ["ConnectionPool"]
 
@@ -43,7 +44,7 @@ class ConnectionPool:
     def __init__(self, place: Place, first: BoltConnection | None = None) -> None:
         self.place = place
         self.closed = False
-        self.bookmark = 0  # the newest log index that any of the connections has seen
+        self.seen = SeenStates()
         self.begun = Begun()
         self.transactions: WeakSet[object] = WeakSet()  # the open ones
         self.handle: Callable[[], object] | None = None  # a weak reference to the pool's owner

@@ -185,17 +185,17 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         """The newest log index that this handle has read or written.
 
         Set it to another handle's bookmark to be sure to read that handle's writes. ``outcome``
-        takes it as ``since``.
+        takes it as ``since``. In a cluster with several groups, the number also names a group.
         """
-        return self._pool.bookmark
+        return self._runner.bookmark
 
     @bookmark.setter
     def bookmark(self, index: int) -> None:
-        self._pool.bookmark = operator.index(index)
+        self._pool.seen.replace(operator.index(index))
 
     def seen(self, index: int) -> None:
         """Advance ``bookmark`` to at least ``index``, so that later reads are at least that new."""
-        self.bookmark = max(self.bookmark, index)
+        self._pool.seen.add(operator.index(index))
 
     def check_open(self) -> None:
         """Raise ``RayftError`` if this handle was closed."""

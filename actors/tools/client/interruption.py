@@ -18,7 +18,7 @@ import time
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any
 
-from rayft.actors.base.bookmarks import bookmark_of, index_of
+from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import RayftError
 from rayft.actors.tools.client.bolt_connection import BoltConnection, ConnectionLost, Refused
 from rayft.actors.tools.client.parameters import packed
@@ -172,5 +172,5 @@ def _outcome(
         row = dict(zip(fields, unpack(connection.next_message(), 2, RESULTS)[0], strict=True))
     finally:
         connection.close()
-    pool.bookmark = max(pool.bookmark, index_of(row["bookmark"] or "") or 0)
+    pool.seen.add_bookmark(row["bookmark"])
     return str(row["outcome"])

@@ -120,12 +120,13 @@ class DirectoryPool(ConnectionPool):
         if reads is None or connection is None or self.closed:
             return None
         values = partial(packed, parameters, DIALECT)
-        result = reads.run(text, values, database, self.bookmark, timeout_ms)
+        bookmark = self.seen.newest()
+        result = reads.run(text, values, database, bookmark, timeout_ms)
         if result is None:
             return None
-        if result.log_index > self.bookmark:
-            self.bookmark = result.log_index
-        return list(result.fields), _DirectRows(connection, result, self.bookmark)
+        if result.log_index > bookmark:
+            self.seen.add(bookmark := result.log_index)
+        return list(result.fields), _DirectRows(connection, result, bookmark)
 
     def open_socket(self) -> socket.socket:
         """Return a socket whose other end is a trusted session. Raises ``OSError``."""

@@ -28,7 +28,7 @@ from collections.abc import Iterator, Mapping
 from math import inf, isinf
 from typing import Any, NamedTuple, NoReturn
 
-from rayft.actors.base.bookmarks import bookmark_of, index_of
+from rayft.actors.base.bookmarks import bookmark_of
 from rayft.actors.base.errors import RayftError
 from rayft.actors.database.execution.query_settings import READ_LEVELS
 from rayft.actors.database.statements.classification import classify, rules_of, use_clauses
@@ -106,8 +106,7 @@ class Options(NamedTuple):
 class QueryRunner:
     """Runs a handle's queries in one database. Threads may share it.
 
-    ``database`` is None for the user's home database. All databases share one log, so the runners
-    of one pool share its bookmark.
+    ``database`` is None for the user's home database. The runners of one pool share its bookmarks.
     """
 
     def __init__(
@@ -119,6 +118,12 @@ class QueryRunner:
         self._names = itertools.count(1)
         self._prefix = ""
         self._process = 0
+        self._group: int | None = None  # that has answered last
+
+    @property
+    def bookmark(self) -> int:
+        """The number of the pool's newest bookmark in the group of this runner's database."""
+        return self.pool.seen.newest(self._group)
 
     def run(self, text: str, parameters: Mapping[str, Any], options: Options) -> Result:
         """Run a query in the caller's transaction if BEGIN has opened one, and else in its own.
@@ -159,7 +164,7 @@ class QueryRunner:
             repeats, own_key = True, self.new_name()
             options = options._replace(transaction_id=own_key)
         deadline = time.monotonic() + (options.timeout or RECONNECT_SECONDS_MAX)
-        since, used = self.pool.bookmark, None  # the last connection that the query was given to
+        since, used = self.bookmark, None  # the last connection that the query was given to
         sent = False  # it may have been done
         try:
             for _ in _attempts(deadline):
@@ -260,9 +265,8 @@ class QueryRunner:
 
     def saw(self, summary: Mapping[str, Any]) -> None:
         """Advance the bookmark to the one in a result's summary."""
-        index = index_of(summary.get("bookmark", ""))
-        if index is not None and index > self.pool.bookmark:
-            self.pool.bookmark = index
+        if (group := self.pool.seen.add_bookmark(summary.get("bookmark"))) is not None:
+            self._group = group
 
     def request_fields(self, options: Options) -> dict[str, Any]:
         """Build the ``extra`` map of a RUN or BEGIN message from the options and the bookmark."""
@@ -285,8 +289,8 @@ class QueryRunner:
             metadata[_PART_KEY] = list(options.part)
         if metadata:
             extra["tx_metadata"] = metadata
-        if self.pool.bookmark:
-            extra["bookmarks"] = [bookmark_of(self.pool.bookmark)]
+        if bookmarks := self.pool.seen.bookmarks():
+            extra["bookmarks"] = bookmarks
         if options.timeout:
             extra["tx_timeout"] = max(1, int(options.timeout * 1000))
         return extra
@@ -320,7 +324,7 @@ class Session:
         self.failed: QueryError | None = None
         self._ended = False
         self.queries = 0  # how many were run
-        self._since = runner.pool.bookmark
+        self._since = runner.bookmark
         self._name = options.transaction_id or runner.new_name()
         self._own_key = "" if options.transaction_id else self._name
         self._only_reads = options.only_reads

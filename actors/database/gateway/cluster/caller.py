@@ -11,6 +11,7 @@ from rayft.actors.database.gateway.cluster.client import CLUSTER, Client
 from rayft.actors.database.gateway.cluster.delivery import Delivery
 from rayft.actors.database.gateway.cluster.router import Router
 from rayft.actors.database.gateway.cluster.steps import ServerLost, Steps
+from rayft.actors.database.rpc.redirects import is_redirect
 from rayft.actors.database.rpc.replies import Reply, Status
 from rayft.actors.database.rpc.requests import Administer, Request, Settle, StateRequest
 from rayft.bolt.limits import RESULTS
@@ -33,6 +34,7 @@ class Caller:
     def __init__(self, router: Router, client: Client | None = None, database: str = "") -> None:
         self.database = database
         self.router = router
+        self.group = router.group
         self.view = router.view
         self.client = client or Client(login=CLUSTER)
         self.written_index = 0  # the number of the last write's bookmark
@@ -47,6 +49,14 @@ class Caller:
         routers = self.router.routers
         return [group for group in sorted(routers) if not group or routers[group].view.servers]
 
+    def in_any_group(self) -> Caller:
+        """A caller for what all groups know, such as users: of the first that has a leader."""
+        return self.in_group(self.router.locator.by_health()[0].group)
+
+    def own_or_member(self) -> int:
+        """The gateway's own server; another one if there are groups, and that is no member here."""
+        return self.view.nearest if self.router.locator.has_groups else self.view.home
+
     async def in_group_of(self, database: str) -> Caller:
         """A caller for the group that has a database, or had it a moment ago."""
         steps = self.router.locator.locate(self.client, database.lower(), anew=True)
@@ -57,6 +67,9 @@ class Caller:
         self._delivery.check_open()
         request.database = request.database or self.database
         answer = await self.router.run(self._delivery.write(self.client, request))
+        if self.client.system_group and is_redirect(answer.reply):  # such as a change of users
+            other = self.router.in_group(answer.reply.index).delivery
+            answer = await self.router.run(other.write(self.client, request))
         return self._written(request, answer.reply)
 
     async def write_about(self, database: str, request: Request) -> Reply:

@@ -61,6 +61,7 @@ class Client:
     agent: str = ""  # what its driver calls itself
     connected: float = 0.0  # seconds since 1970
     reader: int = 0  # the id of the reader that was last asked for it (``readers.py``)
+    system_group: int = 0  # N, while its newest transaction or ROUTE names ``system@N``
     transport: WriteTransport | None = None
 
     def act_as(self, impersonated: str | None, now: float) -> None:

@@ -60,7 +60,7 @@ class Locator:
     def locate(self, client: Client, name: str, *, anew: bool = False) -> Steps[Delivery]:
         """The delivery of the group that probably has a database; "" is the home database."""
         if not self.has_groups or name == SYSTEM_DATABASE:
-            return self.deliveries[0]
+            return self.deliveries[client.system_group]
         hint = self._hints.get(_key(client, name))
         if hint is not None and not anew and self.deliveries[hint].view.serving_leader:
             return self.deliveries[hint]

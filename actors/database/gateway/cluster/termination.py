@@ -29,7 +29,14 @@ def stop_retries(router: Router, names: Collection[str], user: str | None) -> di
 
     Only requests of ``user`` are found, unless that is None.
     """
-    delivery, wanted, found = router.delivery, set(names), {}
+    found: dict[str, int] = {}
+    for of_group in list(router.routers.values()):
+        found |= _stop_in_group(of_group, set(names), user)
+    return found
+
+
+def _stop_in_group(router: Router, wanted: set[str], user: str | None) -> dict[str, int]:
+    delivery, found = router.delivery, {}
     for request in delivery.under_way():
         server = router.server_of(request)
         name = transaction_name(router.view.key, _transaction_of(request, server))

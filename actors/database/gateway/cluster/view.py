@@ -183,9 +183,16 @@ class ClusterView:
 
     @property
     def nearest(self) -> int:
-        """The gateway's own server if it lives and has a graph, else another such one, or 0."""
+        """A living server with a graph, or 0. Members come first, and of those ``home``."""
         servers = (server for server in self.servers if not self.is_witness(server))
-        return min(servers, key=lambda server: server != self.home, default=0)
+        return min(
+            servers, key=lambda server: (not self.may_read(server), server != self.home), default=0
+        )
+
+    @property
+    def has_members(self) -> bool:
+        """Whether a server lives that may answer reads."""
+        return any(map(self.may_read, self.servers))
 
     @property
     def best_informed(self) -> int:

@@ -6,12 +6,13 @@ import asyncio
 from math import ceil
 from typing import Any, Final
 
+from msgspec import structs
 from neo4j.time import DateTime, Duration
 
 from rayft.actors.database.databases import changes
-from rayft.actors.database.databases.directory import SEPARATOR, decode_records
+from rayft.actors.database.databases.directory import SEPARATOR, SYSTEM_DATABASE, decode_records
 from rayft.actors.database.databases.positions import datetime_of, position_of
-from rayft.actors.database.gateway.cluster.caller import value_of
+from rayft.actors.database.gateway.cluster.caller import Caller, value_of
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.databases import (
     apply_change,
@@ -46,6 +47,28 @@ def _names(context: Context, action: c.BranchAction) -> tuple[str, str, str]:
     return name_of(context, action.name), _parent(context, action.parent), context.step.database
 
 
+def _about(change: changes.BranchChange) -> str:
+    """A name by which the group of a statement's branch is found; "" for the home database."""
+    session = "" if change.session == SYSTEM_DATABASE else change.session
+    return change.parent or change.name.rpartition(SEPARATOR)[0] or session
+
+
+async def _ask_holders(context: Context, name: str, request: requests.StateRequest) -> list[Any]:
+    """The answer of a database's group, or for "" those of all groups that are in reach."""
+    caller = context.caller
+    if name or not caller.router.locator.has_groups:
+        return [await caller.read_about(name, request)]
+
+    async def ask(group: Caller) -> Any:
+        own = structs.replace(request)
+        if not group.view.serving_leader:  # it must not hide what the other groups have
+            own.read_only, own.staleness_ms_max = True, requests.ANY_STALENESS
+        return await group.read(own)
+
+    groups = [one for one in map(caller.in_group, caller.groups()) if one.view.has_members]
+    return await asyncio.gather(*map(ask, groups or [caller]))
+
+
 def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:
     """How long a new branch lives; 0 for no limit, which a null parameter asks for, too."""
     given = action.lifetime
@@ -62,7 +85,7 @@ def _lifetime_ms(context: Context, action: c.CreateBranch) -> int:
 
 async def _change(context: Context, action: c.BranchAction) -> Table | None:
     names = _names(context, action)
-    change: changes.Change
+    change: changes.CreateBranch | changes.DropBranch | changes.MergeBranch | changes.ResetBranch
     match action:
         case c.CreateBranch():
             as_of = "" if action.as_of is None else position_of(context.value(action.as_of)).text
@@ -74,12 +97,12 @@ async def _change(context: Context, action: c.BranchAction) -> Table | None:
             change = changes.MergeBranch(*names, action.keep)
         case _:
             change = changes.ResetBranch(*names)
-    return await apply_change(context, [request_for(change)])
+    return await apply_change(context, [request_for(change)], about=_about(change))
 
 
 async def _show_conflicts(context: Context, action: c.ShowBranchConflicts) -> Table:
     change = changes.BranchConflicts(*_names(context, action), in_full=True)
-    rows = value_of(await context.caller.write(request_for(change)))
+    rows = value_of(await context.caller.write_about(_about(change), request_for(change)))
     return list(conflicts.COLUMNS), await asyncio.to_thread(lambda: list(map(decode_row, rows)))
 
 
@@ -88,9 +111,13 @@ def _time(time_ms: int) -> DateTime | None:
 
 
 async def _show(context: Context, action: c.ShowBranches) -> Table:
-    found = await context.caller.read(requests.ShowBranches(parent=_parent(context, action.parent)))
-    rows = []
-    for record, size in zip(decode_records(found["records"]), found["bytes"], strict=True):
+    name, rows = _parent(context, action.parent), []
+    branches = {  # two groups may list one that is moving
+        record.name: (record, size)
+        for found in await _ask_holders(context, name, requests.ShowBranches(parent=name))
+        for record, size in zip(decode_records(found["records"]), found["bytes"], strict=True)
+    }
+    for record, size in branches.values():
         parent, _, branch = record.name.partition(SEPARATOR)
         times = _time(record.created_ms), _time(record.expires_ms)
         rows.append([record.name, branch, parent, record.owner or None, *times, size])
@@ -98,7 +125,9 @@ async def _show(context: Context, action: c.ShowBranches) -> Table:
 
 
 async def _show_past(context: Context, action: c.ShowPast) -> Table:
-    found = await context.caller.read(requests.ShowPast(name=_parent(context, action.name)))
+    only = _parent(context, action.name)
+    answers = await _ask_holders(context, only, requests.ShowPast(name=only))
+    found = {row[0]: row for rows in answers for row in rows}.values()
     rows = [
         [name, Duration(days=seconds // 86_400, seconds=seconds % 86_400), _time(oldest), *sizes]
         for name, seconds, oldest, *sizes in sorted(found)
@@ -109,12 +138,12 @@ async def _show_past(context: Context, action: c.ShowPast) -> Table:
 async def _reset(context: Context, action: c.ResetDatabase) -> Table | None:
     to = position_of(context.value(action.to)).text
     change = changes.ResetDatabase(name_of(context, action.name), to)
-    return await apply_change(context, [request_for(change)])
+    return await apply_change(context, [request_for(change)], about=change.name)
 
 
 async def _erase(context: Context, action: c.ErasePast) -> Table | None:
     change = changes.ErasePast(name_of(context, action.name))
-    return await apply_change(context, [request_for(change)])
+    return await apply_change(context, [request_for(change)], about=change.name)
 
 
 FUNCTIONS: Final[dict[type, Any]] = {

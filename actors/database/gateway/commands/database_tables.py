@@ -6,9 +6,11 @@ also expect a database ``system``, which has no graph.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from functools import cache
 from typing import Any, Final
 
 from msgspec import structs
@@ -18,6 +20,7 @@ from rayft.actors.base import limits
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     FIRST,
+    SEPARATOR,
     SYSTEM,
     DatabaseRecord,
     decode_records,
@@ -52,9 +55,11 @@ class Listing:
 
 async def default_language(caller: Caller) -> int | None:
     """Fetch the default version of Cypher in the caller's database; None if no server answers."""
-    view = caller.view
+    caller = await caller.in_group_of(caller.database)
     try:
-        version: int = await caller.ask(view.serving_leader or view.home, requests.ShowLanguage())
+        version: int = await caller.ask(
+            caller.view.serving_leader or caller.own_or_member(), requests.ShowLanguage()
+        )
     except (ServerLost, TimeoutError):
         return None
     except GraphError as error:
@@ -72,9 +77,38 @@ async def shown_databases(
     The leader is asked first. Clients want the answer most when there is none, so then any server
     will do. If none can tell, only the default database is known to exist.
     """
+    caller = caller.in_any_group()
+    listing = await _listing(caller, names, for_aliases)
+    if listing is not None:
+        return listing if for_aliases else await _completed(caller, listing, names)
+    if names is not None and {"", *FIRST.names}.isdisjoint(names):
+        return Listing([])
+    return Listing([structs.replace(FIRST, language=await default_language(caller) or 0)])
+
+
+async def _completed(caller: Caller, listing: Listing, names: Sequence[str] | None) -> Listing:
+    """Add what only a database's own group knows: some fields of its record, and its branches."""
+    records = {record.number: record for record in listing.records}
+    wants_branch = any(SEPARATOR in name for name in names or ())
+    holders = {*caller.groups()} if wants_branch else {record.group for record in listing.records}
+    others = [caller.in_group(group) for group in holders - {caller.group}]
+    found = await asyncio.gather(*(_listing(other, names, False) for other in others))
+    for asked, known in zip((caller, *others), (listing, *found), strict=True):
+        for record in known.records if known else ():
+            if record.is_branch:
+                records[record.number] = structs.replace(record, group=asked.group)
+            elif record.group == asked.group and record.number in records:
+                records[record.number] = record
+    return replace(listing, records=list(records.values()))
+
+
+async def _listing(
+    caller: Caller, names: Sequence[str] | None, for_aliases: bool
+) -> Listing | None:
+    """The databases as the caller's group knows them; None if none of its servers answers."""
     view, wanted = caller.view, None if names is None else list(names)
     attempts = [(view.serving_leader, requests.ShowDatabases(names=wanted))]
-    for server in sorted(view.servers, key=lambda server: server != view.home):
+    for server in sorted(view.servers, key=lambda one: (not view.may_read(one), one != view.home)):
         local = requests.ShowDatabases(
             names=wanted, read_only=True, staleness_ms_max=requests.ANY_STALENESS
         )
@@ -85,22 +119,19 @@ async def shown_databases(
             with suppress(ServerLost, TimeoutError):
                 found = await caller.ask(server, request, limits.LISTING_SECONDS_MAX)
                 return Listing(decode_records(found["records"]), found["home"], found["inherited"])
-    if names is not None and {"", *FIRST.names}.isdisjoint(names):
-        return Listing([])
-    return Listing([structs.replace(FIRST, language=await default_language(caller) or 0)])
+    return None
 
 
 def database_rows(
-    view: ClusterView, listing: Listing, *, with_system: bool = True, with_details: bool = True
+    caller: Caller, listing: Listing, *, with_system: bool = True, with_details: bool = True
 ) -> Table:
-    """The rows of SHOW DATABASES: one for each database and server.
+    """The rows of SHOW DATABASES: one for each database and each server of its group.
 
-    Without details, they lack the columns that only YIELD shows.
+    Without details, they lack the columns that only YIELD shows. If the cluster has several groups,
+    the last of those is ``group``.
     """
-    known = sorted({*view.servers, *view.gateways, *view.silent()})
-    servers = [server for server in known if not view.is_witness(server)]
-    readable = sum(map(view.may_read, servers))
-    places = [(server, _place(view, server)) for server in servers]
+    places_in = cache(lambda group: _places(caller.in_group(group)))
+    with_group = with_details and caller.router.locator.has_groups
     rows: list[list[Any]] = []
     records = [*listing.records, *([SYSTEM] if with_system else [])]
     for record in sorted(records, key=lambda record: record.name):
@@ -110,21 +141,43 @@ def database_rows(
         first = [record.name, kind, list(record.aliases), access]
         roles = [record.name == DEFAULT_DATABASE, record.name == listing.home, []]
         details = _details(record, listing) if with_details else []
-        for server, place in places:
+        view, places = caller.router.in_group(record.group).view, places_in(record.group)
+        readable = sum(map(view.may_read, places))
+        for server, place in places.items() or [(0, [None, "unknown", False])]:
             current = [status, ""]
             if server not in view.servers:
-                current = ["unknown", f"Server {server} is out of reach."]
+                away = f"Server {server}" if server else f"Group {record.group}"
+                current = ["unknown", f"{away} is out of reach."]
             row = [*first, *place, status, *current, *roles]
             if with_details:
-                row += [record.uuid or None, str(server), readable, len(servers) - readable]
-            rows.append(row + details)
-    return [*SHOWN_COLUMNS["databases"], *(MORE_COLUMNS["databases"] if with_details else ())], rows
+                row += [record.uuid or None, str(server), readable, len(places) - readable]
+            rows.append(row + details + [record.group] * with_group)
+    more = MORE_COLUMNS["databases"] if with_details else ()
+    return [*SHOWN_COLUMNS["databases"], *more, *["group"] * with_group], rows
 
 
 def _details(record: DatabaseRecord, listing: Listing) -> list[Any]:
     """The last columns, which are the same for all servers."""
     language = f"CYPHER {record.language}" if record.language else None
-    return [None, None, _created(record), *[None] * 5, language, _options(record, listing)]
+    return [
+        None,
+        None,
+        _created(record),
+        *[None] * 5,
+        language,
+        _options(record, listing),
+    ]
+
+
+def _places(caller: Caller) -> dict[int, list[Any]]:
+    """The ``_place`` of each server that has, or is about to get, the graphs of a group."""
+    view = caller.view
+    known = {*view.servers, *view.silent()}
+    if not caller.router.locator.has_groups:
+        known |= view.gateways.keys()
+    elif not caller.group:  # each host runs a server of the first group, also if it is no member
+        known = set(filter(view.may_read, known))
+    return {server: _place(view, server) for server in sorted(known) if not view.is_witness(server)}
 
 
 def _place(view: ClusterView, server: int) -> list[Any]:
@@ -159,8 +212,9 @@ async def _show(context: Context, action: c.ShowDatabases) -> Table:
     listing = await shown_databases(context.caller, names)
     with_system = names is None or SYSTEM.name in names
     with_details = context.step.command.selection is not None
-    view = context.caller.view
-    return database_rows(view, listing, with_system=with_system, with_details=with_details)
+    return database_rows(
+        context.caller, listing, with_system=with_system, with_details=with_details
+    )
 
 
 def _only_name(context: Context) -> list[str] | None:

@@ -71,21 +71,28 @@ async def apply_change(
     context: Context,
     sent: list[requests.Request],
     on_error: Callable[[GraphError], None] | None = None,
+    about: str | None = None,
 ) -> Table | None:
     """Send the leader a command's requests, now or at COMMIT; no rows if nothing has changed.
 
-    ``on_error`` may let a refusal pass, or raise another error in its place.
+    ``on_error`` may let a refusal pass, or raise another error in its place. The requests go to the
+    first group, or to the group of the database that they are ``about``.
     """
     replies: list[Reply] = []
 
+    async def write(request: requests.Request) -> Reply:
+        name = request.database if isinstance(request, requests.ChangeLog) else about
+        caller = context.caller
+        return await (caller.write(request) if name is None else caller.write_about(name, request))
+
     async def send() -> int:
         try:
-            replies.extend([await context.caller.write(request) for request in sent])
+            replies.extend([await write(request) for request in sent])
         except GraphError as error:
             if on_error is None:
                 raise
             on_error(error)
-        return replies[-1].index if replies else 0
+        return context.caller.written_index if replies else 0
 
     await context.apply(send)
     is_deferred = context.step.held is not None
@@ -176,7 +183,7 @@ def _change_log_request(change: dict[str, Any], database: str = "") -> requests.
 
 async def change_log(caller: Caller, change: dict[str, Any]) -> int:
     """Send the leader a ``ChangeLog`` request (``commit/cdc.py``); return its log index."""
-    return (await caller.write(_change_log_request(change))).index
+    return (await caller.write_about(caller.database, _change_log_request(change))).index
 
 
 async def _forward(
@@ -186,7 +193,7 @@ async def _forward(
     kind = requests.BackupLog if isinstance(action, c.BackupLog) else requests.Restore
     sent = context.step.statement
     statement = requests.Statement(context.step.command.name, sent.parameters, sent.dialect)
-    reply = await context.caller.write(kind(statement=statement))
+    reply = await context.caller.write_about(context.step.database, kind(statement=statement))
     fields, rows = value_of(reply) if reply.body else (["result"], [["done"]])
     return fields, rows
 

@@ -178,7 +178,8 @@ async def _check_need(caller: Caller, rule: Rule) -> None:
         assert rule.need is Right.READ, "a gateway has no request with which to check other rights"
         # Operators ask for the state of the cluster most of all when a server is down.
         with suppress(ServerLost, TimeoutError):
-            await caller.ask(caller.view.home, requests.RaftInfo())
+            asked = caller.in_any_group()
+            await asked.ask(asked.own_or_member(), requests.RaftInfo())
 
 
 async def _table_parameters(context: Context, action: QueryWithTables) -> dict[str, Any]:
@@ -188,7 +189,7 @@ async def _table_parameters(context: Context, action: QueryWithTables) -> dict[s
     for what in sorted(action.tables):
         if what == "databases":
             listing = await database_tables.shown_databases(context.caller)
-            fields, rows = database_tables.database_rows(context.caller.view, listing)
+            fields, rows = database_tables.database_rows(context.caller, listing)
         else:
             fields, rows = await transactions.transaction_rows(context, (), default)
         parameters[parameter_of(what)] = [

@@ -164,7 +164,7 @@ async def _follow_end(context: Context) -> Rows:
 
 
 async def _access(context: Context) -> Rows:
-    return [list(context.caller.router.access)]
+    return [list(context.caller.router.in_group(0).access)]
 
 
 async def _register(context: Context, name: str, registration: bytes) -> Rows:

@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from rayft.actors.database.gateway.commands.context import Context
-from rayft.actors.database.gateway.commands.servers import ask_all
+from rayft.actors.database.gateway.commands.servers import ask_all_groups
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.statements.transaction_rows import ROW
 from rayft.graph.errors import GraphError
@@ -24,7 +24,7 @@ async def list_progress(
     context: Context, job_id: str | None = None, _show_completed: bool | None = None
 ) -> list[list[Any]]:
     """The rows of all running jobs, or of one. Raises ``GraphError`` if that one is missing."""
-    answers = await ask_all(context.caller, requests.ShowTransactions)
+    answers = await ask_all_groups(context.caller, requests.ShowTransactions)
     rows = [dict(zip(ROW, row, strict=False)) for rows in answers.values() for row in rows or ()]
     found = [
         _shown(row["username"], *row["job"])

@@ -10,7 +10,7 @@ import asyncio
 from typing import Any, Final
 
 from rayft.actors.database.gateway.commands.context import Context
-from rayft.actors.database.gateway.commands.servers import ask_all
+from rayft.actors.database.gateway.commands.servers import ask_all_groups
 from rayft.actors.database.gateway.commands.tables import Table
 from rayft.actors.database.rpc import requests
 from rayft.actors.database.statements.query_totals import COLUMNS, summed_rows
@@ -20,13 +20,15 @@ __all__ = ["FUNCTIONS"]
 
 
 async def _show(context: Context, action: c.ShowQueryStatistics) -> Table:
-    answers = await ask_all(context.caller, requests.QueryStatistics)
+    answers = await ask_all_groups(context.caller, requests.QueryStatistics)
     return list(COLUMNS), await asyncio.to_thread(summed_rows, filter(None, answers.values()))
 
 
 async def _reset(context: Context, action: c.ResetQueryStatistics) -> Table:
-    answers = await ask_all(context.caller, requests.QueryStatistics, reset=True)
-    return ["server", "reset"], [[server, answer is not None] for server, answer in answers.items()]
+    answers = await ask_all_groups(context.caller, requests.QueryStatistics, reset=True)
+    servers = sorted({server for _, server in answers})
+    silent = {server for (_, server), answer in answers.items() if answer is None}
+    return ["server", "reset"], [[server, server not in silent] for server in servers]
 
 
 FUNCTIONS: Final[dict[type, Any]] = {

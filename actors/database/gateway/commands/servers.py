@@ -18,7 +18,7 @@ from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax import commands as c
 from rayft.graph.errors import GraphError
 
-__all__ = ["FUNCTIONS", "administer", "ask_all"]
+__all__ = ["FUNCTIONS", "administer", "ask_all", "ask_all_groups"]
 
 
 async def ask_all(
@@ -27,7 +27,7 @@ async def ask_all(
     seconds: float = limits.INFORMATION_SECONDS_MAX,
     **fields: Any,
 ) -> dict[int, Any]:
-    """Send a request to all servers, and return each answer; None if silent or too old.
+    """Send a request to a group's servers, and return each answer; None if silent or too old.
 
     Raises ``GraphError`` if the client may not ask.
     """
@@ -44,6 +44,24 @@ async def ask_all(
 
     servers = sorted(caller.view.servers)
     return dict(zip(servers, await asyncio.gather(*map(ask, servers)), strict=True))
+
+
+async def ask_all_groups(
+    caller: Caller,
+    request: type[requests.Request],
+    seconds: float = limits.INFORMATION_SECONDS_MAX,
+    **fields: Any,
+) -> dict[tuple[int, int], Any]:
+    """Do as ``ask_all`` in every group, and return the answers by group and server."""
+    callers = [caller.in_group(group) for group in caller.groups()]
+    found = await asyncio.gather(*(ask_all(one, request, seconds, **fields) for one in callers))
+    return {
+        (one.group, server): answer
+        for one, answers in zip(callers, found, strict=True)
+        for server, answer in answers.items()
+        # A host outside the first group has a server there that knows no users, and runs nothing.
+        if answer is not None or len(callers) == 1 or one.view.may_read(server)
+    }
 
 
 async def administer(caller: Caller, action: c.ServerAction, *, with_notes: bool = False) -> Table:
@@ -84,9 +102,16 @@ async def _restart(context: Context, action: c.RestartServer) -> Table:
 
 
 async def _raft_info(context: Context, action: c.ShowRaftInfo) -> Table:
-    home = context.caller.view.home
+    caller = await context.caller.in_group_of(context.step.database)
+    home = caller.view.home
+    if (
+        caller.group
+        and caller.view.readers
+        and home not in {*caller.view.readers, *caller.view.servers}
+    ):
+        return ["is_leader", "term_id"], [[False, caller.view.term]]  # its host is in other groups
     try:
-        row = await context.caller.ask(home, requests.RaftInfo())
+        row = await caller.ask(home, requests.RaftInfo())
     except (ServerLost, TimeoutError):
         raise NotDone(
             f"Server {home}, to which this gateway belongs, does not answer. It may be "
@@ -96,13 +121,14 @@ async def _raft_info(context: Context, action: c.ShowRaftInfo) -> Table:
 
 
 async def _storage_info(context: Context, action: c.ShowStorageInfo) -> Table:
-    answers = await ask_all(context.caller, requests.StorageInfo)
+    caller = await context.caller.in_group_of(context.step.database)
+    answers = await ask_all(caller, requests.StorageInfo)
     return ["server id", "item", "value"], [row for rows in answers.values() for row in rows or ()]
 
 
 async def _free_memory(context: Context, action: c.FreeMemory) -> Table:
     """Execute FREE MEMORY on all servers but those that are down or too old to know it."""
-    await ask_all(context.caller, requests.FreeMemory, limits.ADMINISTRATION_SECONDS_MAX)
+    await ask_all_groups(context.caller, requests.FreeMemory, limits.ADMINISTRATION_SECONDS_MAX)
     return [], []
 
 

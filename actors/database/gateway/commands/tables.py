@@ -50,7 +50,7 @@ async def check_execute(context: Context, names: Iterable[str]) -> None:
             request.calls.append(name)
     has_user = client.login.number != CLUSTER or client.impersonated
     if has_user and (request.calls or request.functions):
-        await context.caller.read(request)
+        await context.caller.in_any_group().read(request)
 
 
 async def run_engine(
@@ -83,7 +83,7 @@ async def run_engine(
         @cache
         def caller(_: object) -> Caller:
             request = requests.ShowMyself(read_only=True, staleness_ms_max=requests.ANY_STALENESS)
-            for user in wait(context.caller.read(request)):
+            for user in wait(context.caller.in_any_group().read(request)):
                 return Caller(user["name"], roles=tuple(user["roles"]))
             return Caller()
 

@@ -21,7 +21,7 @@ from rayft.actors.database.gateway.cluster.termination import IN_DOUBT, NOWHERE,
 from rayft.actors.database.gateway.commands.clients import BoltClient, all_clients, call_actor
 from rayft.actors.database.gateway.commands.context import Context
 from rayft.actors.database.gateway.commands.database_tables import default_language
-from rayft.actors.database.gateway.commands.servers import ask_all
+from rayft.actors.database.gateway.commands.servers import ask_all_groups
 from rayft.actors.database.gateway.commands.tables import Table, select
 from rayft.actors.database.gateway.commands.user_tables import own_name_unless_administrator
 from rayft.actors.database.gateway.session.options import bookmark_index, checked_key
@@ -150,10 +150,10 @@ async def transaction_rows(
     """
     caller = context.caller
     answers, clients = await asyncio.gather(
-        ask_all(caller, requests.ShowTransactions), all_clients(caller)
+        ask_all_groups(caller, requests.ShowTransactions), all_clients(caller)
     )
     found = [(caller.view.home, _own_row(context))]
-    for server, rows in answers.items():  # an older server sends fewer values
+    for (_, server), rows in answers.items():  # an older server sends fewer values
         found += [(server, dict(zip(ROW, values, strict=False))) for values in rows or ()]
     found.sort(key=lambda pair: pair[1]["started"])
     version = int(context.step.command.version or default_version or 5)
@@ -206,12 +206,14 @@ async def _terminate(context: Context, ids: Sequence[str | None]) -> list[list[A
     names = [name for name in ids if name is not None]
     user = await _restricted_to(context)
     places = await _stop_retries(context, names, user)
-    answers = await ask_all(context.caller, requests.Terminate, names=names)
+    answers = await ask_all_groups(context.caller, requests.Terminate, names=names)
     # Only a server knows whether a privilege allows ending another user's transaction.
     ended = {name for answer in answers.values() for name in answer or () if answer[name] == ENDED}
     if user is not None and (others := sorted(ended - places.keys())):
         late = await _stop_retries(context, others, None)
-        again = await ask_all(context.caller, requests.Terminate, names=others) if late else {}
+        again = (
+            await ask_all_groups(context.caller, requests.Terminate, names=others) if late else {}
+        )
         places |= late
         for server, answer in again.items():  # it may have been sent to another server meanwhile
             found = {name: said for name, said in (answer or {}).items() if said not in _UNSEEN}
@@ -253,7 +255,9 @@ async def _stop_retries(
     return places
 
 
-def _outcome_of(name: str, places: dict[str, int | None], answers: dict[int, Any]) -> str:
+def _outcome_of(
+    name: str, places: dict[str, int | None], answers: dict[tuple[int, int], Any]
+) -> str:
     """What TERMINATE has achieved, from the answers of the transaction's gateway and of servers."""
     place = places.get(name)
     if place == NOWHERE:
@@ -261,13 +265,14 @@ def _outcome_of(name: str, places: dict[str, int | None], answers: dict[int, Any
     if place == IN_DOUBT:
         return _IN_DOUBT
     if place is not None:  # other servers may still have what was sent to them before
-        answers = {place: answers.get(place)}
+        answers = {key: answers[key] for key in answers if key[1] == place} or {(0, place): None}
     known = {(answer or {}).get(name, NOT_FOUND) for answer in answers.values()} - {NOT_FOUND}
     if too_late := known - {ENDED, READER_SILENT}:
         return str(min(too_late))
     if ENDED in known:
         return _GATEWAY_SILENT if place is None and name in places else ENDED
-    silent = ", ".join(str(server) for server, answer in answers.items() if answer is None)
+    unheard = {server for (_, server), answer in answers.items() if answer is None}
+    silent = ", ".join(map(str, sorted(unheard)))
     if silent and place is not None:
         return f"Server {silent} did not answer, and may be running it. It is not sent again."
     if silent:

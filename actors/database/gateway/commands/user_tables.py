@@ -23,7 +23,7 @@ _NAMELESS: Final = {"name": "", "roles": [], "change_required": False, "suspende
 
 async def own_user(context: Context) -> Mapping[str, Any]:
     """Fetch the record of the client's user from any server."""
-    users: Users = await context.caller.read(requests.ShowMyself(read_only=True))
+    users: Users = await context.caller.in_any_group().read(requests.ShowMyself(read_only=True))
     return users[0] if users else _NAMELESS
 
 

@@ -178,7 +178,9 @@ class BoltProtocol(asyncio.Protocol):
         if isinstance(step, LogOn):
             return self._log_on(step.token)
         if isinstance(step, Execute):
-            return execute(Caller(self._router, self.session.client, step.database), step)
+            client = self.session.client
+            router = self._router.in_group(client.system_group)
+            return execute(Caller(router, client, step.database), step)
         assert isinstance(step, Apply)
         return step.change()
 

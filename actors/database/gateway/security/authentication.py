@@ -313,37 +313,53 @@ class Authenticator:
         """Look a user up on the home server, or on any other if that does not answer."""
         deadline = self._clock() + FIRST_USER_SECONDS
         while True:
-            for server in sorted(self._view.servers, key=lambda i: (i != self._view.home, i)):
-                found = await self._ask(server, name)
+            empty = None
+            for caller, server in self._servers():
+                found = await self._ask(caller, server, name)
                 # With tokens, a cluster may never have a user with a password.
                 settled = self._tokens is not None and self._settings.administrator is None
-                if found is not None and (found.users or settled or self._clock() > deadline):
+                if found is not None and (found.users or settled):
                     return found
-                if found is not None:
+                empty = empty or found
+                if empty and not caller.router.locator.has_groups:  # else it may be in no group
                     break
             if self._clock() > deadline:
+                if empty is not None:
+                    return empty
                 raise NotLeader("No server answers, so nobody can log on. Try again.")
             await asyncio.sleep(RETRY_SECONDS)
 
-    async def _ask(self, server: int, name: str) -> _Identity | None:
+    def _servers(self) -> list[tuple[Caller, int]]:
+        """The servers of all groups, since each has the users. Those of this host come first."""
+        deliveries = self._caller.router.locator.by_health()
+        callers = [self._caller.in_group(delivery.group) for delivery in deliveries]
+        servers = [(caller, server) for caller in callers for server in sorted(caller.view.servers)]
+        servers.sort(key=lambda pair: pair[1] != self._view.home)
+        if len(callers) > 1:  # this host's server of the first group may be no member
+            servers.sort(key=lambda pair: not pair[0].view.may_read(pair[1]))
+        return servers
+
+    async def _ask(self, caller: Caller, server: int, name: str) -> _Identity | None:
         try:
-            return _identity(await self._caller.ask(server, Identify(name=name, read_only=True)))
+            return _identity(await caller.ask(server, Identify(name=name, read_only=True)))
         except (ServerLost, TimeoutError, GraphError):
             return None
 
     async def _role_names(self) -> set[str] | None:
         try:
             request = ShowUsers(wanted="roles", read_only=True)
-            return set((await self._caller.ask(self._view.home, request))["roles"])
+            caller = self._caller.in_any_group()
+            return set((await caller.ask(caller.own_or_member(), request))["roles"])
         except (ServerLost, TimeoutError, GraphError):
             return None
 
     async def _confirm(self, name: str, known: _Identity) -> _Identity:
         """Look a user up on the leader; fall back on ``known`` if that is current enough."""
+        caller = self._caller.in_any_group()
         try:
-            if self._view.leader or not known.current:
+            if caller.view.leader or not known.current:
                 async with asyncio.timeout(CONFIRM_SECONDS):
-                    return _identity(await self._caller.read(Identify(name=name)))
+                    return _identity(await caller.read(Identify(name=name)))
         except (NotDone, TimeoutError, GraphError):
             pass
         if not known.current:

@@ -16,6 +16,7 @@ from rayft.actors.base.errors import NotDone
 from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     FIRST,
+    SEPARATOR,
     SYSTEM_DATABASE,
     decode_records,
 )
@@ -31,10 +32,18 @@ from rayft.bolt import status as codes
 from rayft.bolt.limits import RESULTS
 from rayft.bolt.packstream import unpack
 
-__all__ = ["known_name", "one_database", "real_name", "requested_name", "shown_name"]
+__all__ = [
+    "known_name",
+    "one_database",
+    "real_name",
+    "requested_name",
+    "session_name",
+    "shown_name",
+]
 
 # No database has a longer name, and no server is sent one.
 NAME_CHARS_MAX: Final = 256
+_SYSTEM_OF: Final = f"{SYSTEM_DATABASE}{SEPARATOR}"
 
 # The names that always exist, and always stand for the same database.
 _PERMANENT: Final = {
@@ -49,6 +58,18 @@ def requested_name(name: Any) -> str:
     if len(text) > NAME_CHARS_MAX:
         raise _not_found(f"{text[:NAME_CHARS_MAX]}...")
     return text
+
+
+def session_name(delivery: Delivery, client: Client, name: Any) -> str:
+    """The ``requested_name`` of a session. ``system@N`` is ``system`` in group N for the client."""
+    text, client.system_group = requested_name(name), 0
+    if not text.startswith(_SYSTEM_OF):
+        return text
+    groups = {f"{_SYSTEM_OF}{group}": group for group in delivery.locator.deliveries}
+    if text not in groups:
+        raise _not_found(text)
+    client.system_group = groups[text]
+    return SYSTEM_DATABASE
 
 
 def known_name(delivery: Delivery, client: Client, name: str) -> str:

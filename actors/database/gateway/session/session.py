@@ -34,6 +34,7 @@ from rayft.actors.database.gateway.session.databases import (
     one_database,
     real_name,
     requested_name,
+    session_name,
     shown_name,
 )
 from rayft.actors.database.gateway.session.events import (
@@ -294,7 +295,8 @@ class Session:
     def _route(self, request: bolt.Route) -> Steps[None]:
         self.client.act_as(request.imp_user, self._clock())
         try:
-            database = yield from real_name(self._delivery, self.client, requested_name(request.db))
+            name = session_name(self._delivery, self.client, request.db)
+            database = yield from real_name(self._delivery, self.client, name)
         except RequestFailed as error:
             raise RequestFailed(error.code, f"No routing table. {error.message}") from None
         # Drivers look the table up under the name that they have asked for.
@@ -310,7 +312,8 @@ class Session:
             self._drop_transaction()
         queries, named = self._delivery.queries, extra.get("db")
         self.client.act_as(extra.get("imp_user"), self.last_used)
-        self._database = requested_name(named) if named else self.client.database
+        client, self.client.system_group = self.client, 0
+        self._database = session_name(self._delivery, client, named) if named else client.database
         self._database_named = bool(named)
         self._notifications = chosen(extra, self._default_notifications)
         if (metadata := extra.get("tx_metadata")) or self.client.metadata:

@@ -374,7 +374,7 @@ def test_a_witness_answers_statements_about_servers_alone() -> None:
             gateway = Introduction("gateway", server, 1, None, f"host:{server}", key=server)
             servers.router.meet(gateway)
         assert {await reader(servers) for _ in range(6)} == {2, 3}
-        databases = database_rows(servers.caller.view, Listing([]))[1]
+        databases = database_rows(servers.caller, Listing([]))[1]
         assert [row[4] for row in databases] == ["host:2", "host:3"]
         servers.elect(1, 5)
         table = routing_table(servers.router.view, "neo4j")["servers"]

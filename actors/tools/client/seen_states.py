@@ -1,0 +1,43 @@
+"""The newest state that the connections of a handle have seen in each group."""
+
+from __future__ import annotations
+
+from rayft.actors.base.bookmarks import bookmark_of, index_of, place_of
+
+__all__ = ["SeenStates"]
+
+
+class SeenStates:
+    """The numbers of bookmarks, by their groups. Threads may share it."""
+
+    def __init__(self) -> None:
+        self._numbers: dict[int, int] = {}
+        self._last_group = 0
+
+    def add(self, number: int) -> int | None:
+        """Record a bookmark's number, and return its group. 0 stands for no bookmark."""
+        if number <= 0:
+            return None
+        group, _ = place_of(number)
+        if number > self._numbers.get(group, 0):
+            self._numbers[group] = number
+        self._last_group = group
+        return group
+
+    def add_bookmark(self, bookmark: str | None) -> int | None:
+        """Do as ``add`` with the text of a bookmark."""
+        return self.add(index_of(bookmark or "") or 0)
+
+    def replace(self, number: int) -> None:
+        """Forget all states but that of one bookmark."""
+        self._numbers = {}
+        self.add(number)
+
+    def newest(self, group: int | None = None) -> int:
+        """The newest number in a group; without one, that in the group that was seen last."""
+        last = self._numbers.get(self._last_group, 0)
+        return last if group is None else self._numbers.get(group, last)
+
+    def bookmarks(self) -> list[str]:
+        """The bookmarks for a request. Those of any two groups make its read linearizable."""
+        return [bookmark_of(number) for number in list(self._numbers.values())[:2]]
