@@ -13,7 +13,7 @@ import re
 import signal
 import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
@@ -37,6 +37,7 @@ from rayft.actors.cli.command_client import (
     server_option,
 )
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.database.databases.catalog import FIRST_GROUP
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE
 from rayft.actors.database.storage.backup_file import BackupHead, BlocksHead, DatabasesHead
 from rayft.actors.database.storage.backup_manifest import Job, Wanted
@@ -47,16 +48,18 @@ from rayft.actors.tools.backup.files import (
     checked_rows,
     damage_refused,
 )
+from rayft.actors.tools.backup.group_logs import ClusterArchiver, of_group, with_log_of
 from rayft.actors.tools.backup.incremental import IncrementalBackup
+from rayft.actors.tools.backup.joining import cluster_rows
 from rayft.actors.tools.backup.leases import Lease
-from rayft.actors.tools.backup.listing import log_heads, outline_of
+from rayft.actors.tools.backup.listing import backup_outlines, log_heads, outline_of
 from rayft.actors.tools.backup.locations import Location, location_of, resolve
-from rayft.actors.tools.backup.log_archive import AnswerOfLog, LogArchiver
+from rayft.actors.tools.backup.log_archive import AnswerOfLog
 from rayft.actors.tools.backup.point_in_time import (
     chains_of,
     moment_of,
 )
-from rayft.actors.tools.backup.remote_directory import listed
+from rayft.actors.tools.backup.remote_directory import further_groups, listed, system_of
 from rayft.actors.tools.backup.restoring import (
     NEVER_SAVED,
     Choice,
@@ -181,7 +184,8 @@ def _backup(
     """Write the databases of a running cluster to TARGET, while clients go on working.
 
     The backup contains all databases at one moment, with their settings, aliases and denials. Any
-    server can make it, not only the leader.
+    server can make it, not only the leader. If the cluster has several groups, the backup has one
+    moment for each group.
 
     TARGET is a file, or a URL that ends with .backup. Or it is a folder for several backups, each
     named after its time: a directory, or a URL such as s3://bucket/folder. The backups in a folder
@@ -272,20 +276,31 @@ def _verify(target: str) -> None:
     if name:
         _verify_file(location, name)
         return
-    logs = log_heads(location)
-    chains, damage = chains_of(logs.readable.items()), list(logs.unreadable.values())
+    outlines, damage = backup_outlines(location).readable, list[str]()
     for names in choosing.backups_by_cluster(location, None).values():
         try:
             _verify_file(location, names[-1])
-            choosing.latest_moment(location, names, Choice())
+            choosing.latest_moments(location, names, Choice())
         except BackupRefused as error:
             damage.append(str(error))
-        if chains:
-            moments = restorable_moments(location, chains, names)
-            click.echo("\n".join([str(moments), *moments.gaps]))
-            damage += moments.damage
+        groups = {g.number for name in names if name in outlines for g in outlines[name].groups}
+        for group in sorted({FIRST_GROUP, *groups}):
+            damage += _verify_log(location, names, group, f"group {group}: " if groups else "")
     if damage:
         raise Failed("\n".join(dict.fromkeys(damage)))
+
+
+def _verify_log(location: Location, names: Sequence[str], group: int, prefix: str) -> list[str]:
+    """Say which moments of a group can be restored, and return the damage in its log."""
+    folder = with_log_of(location, group)
+    logs = log_heads(folder)
+    damage = list(logs.unreadable.values())
+    chains = chains_of(logs.readable.items())
+    if chains or location.log_names():
+        moments = restorable_moments(folder, chains, names)
+        click.echo("\n".join(prefix + line for line in (str(moments), *moments.gaps)))
+        damage += moments.damage
+    return [prefix + text for text in damage]
 
 
 def _verify_file(location: Location, name: str) -> None:
@@ -304,10 +319,10 @@ class _FolderBackups:
     wanted: Wanted
     self_contained: bool
     repeats: bool
-    archiver: LogArchiver | None = None
+    archiver: ClusterArchiver | None = None
 
     def make(self, name: str, lease: Lease, job: Job) -> BackupHead:
-        location, archived = lease.location, self.archiver.archived if self.archiver else 0
+        location, archived = lease.location, self.archiver.archived_in if self.archiver else None
         shared = None if self.self_contained else IncrementalBackup(lease, _warn)
         wanted = structs.replace(self.wanted, job=job)
         known = None if shared is None else shared.known
@@ -352,9 +367,10 @@ def _into_folder(
     """Make one backup in a folder, or with ``every`` go on making them until stopped."""
     metrics = BackupMetrics(metrics_address)
     if log and every:
-        maker.archiver = LogArchiver(
+        maker.archiver = ClusterArchiver(
             location,
-            _LogSource(maker.addresses).ask,
+            lambda group: _LogSource(maker.addresses, group).ask,
+            _LogSource(maker.addresses).further_groups,
             report=_warn,
             with_passwords=maker.wanted.users,
         )
@@ -415,20 +431,30 @@ def _in_this_context() -> Callable[[Callable[[], None]], None]:
 class _LogSource:
     """Runs BACKUP LOG over a lasting connection, and fails over to another server."""
 
-    def __init__(self, addresses: list[str]) -> None:
+    def __init__(self, addresses: list[str], group: int = FIRST_GROUP) -> None:
         self._addresses = addresses
+        self._database = system_of(group)
         self._open = ExitStack()
         self._session: neo4j.Session | None = None
 
     def ask(self, after: int, archived: int, archived_ms: int) -> AnswerOfLog:
         """Fetch the log entries after ``after``, and report how far the log is archived."""
+        with self._connection() as session:
+            values = {"after": after, "archived": archived, "archived_ms": archived_ms}
+            (row,) = session.run("BACKUP LOG", values, users=True)
+            return AnswerOfLog(*row.values())
+
+    def further_groups(self) -> list[int]:
+        with self._connection() as session:
+            return further_groups(session)
+
+    @contextmanager
+    def _connection(self) -> Iterator[neo4j.Session]:
         try:
             if self._session is None:
                 address = _first_that_answers(self._addresses)
-                self._session = self._open.enter_context(_session(address, SYSTEM_DATABASE))
-            values = {"after": after, "archived": archived, "archived_ms": archived_ms}
-            (row,) = self._session.run("BACKUP LOG", values, users=True)
-            return AnswerOfLog(*row.values())
+                self._session = self._open.enter_context(_session(address, self._database))
+            yield self._session
         except (click.ClickException, DriverError, Neo4jError) as error:
             self._session = None
             self._open.close()
@@ -444,32 +470,45 @@ def _rows(
     addresses: Sequence[str],
     database: str,
     wanted: Wanted,
-    archived: int = 0,
+    archived: Callable[[int], int] | None = None,
     known: bytes | None = None,
 ) -> Iterator[tuple[Iterator[bytes], ShowProgress]]:
     """The parts of a new backup, from the first server that answers; and a progress bar.
 
-    The backup of ``system`` is that of all databases. The server must have applied the log up to
-    the index ``archived``. With ``known`` it is asked for blocks, but not for those named there.
+    The backup of ``system`` is that of all databases. A server must have applied its group's log
+    as far as it is ``archived``. With ``known`` it is asked for the blocks not named there.
     """
     address = _first_that_answers(addresses)
-    bookmarks = neo4j.Bookmarks.from_raw_values([bookmark_of(archived)]) if archived else None
-    access: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
-    with connected(address) as driver, _refusals(address), ExitStack() as sessions:
 
-        def begin(name: str | None) -> neo4j.Result:
+    @contextmanager
+    def begin(group: int, parameters: dict[str, Any]) -> Iterator[Iterator[bytes]]:
+        index = archived(group) if archived else 0
+        bookmarks = neo4j.Bookmarks.from_raw_values([bookmark_of(index, group)] if index else [])
+        access: dict[str, Any] = {"default_access_mode": neo4j.READ_ACCESS, "bookmarks": bookmarks}
+
+        def run(name: str | None) -> neo4j.Result:
             session = driver.session(database=name, fetch_size=FETCH_ROWS, **access)
             sessions.enter_context(session)
-            return session.run("BACKUP DATABASE", wanted.parameters(), known=known)
+            return session.run("BACKUP DATABASE", wanted.parameters() | parameters, known=known)
 
-        try:
-            records = begin(database)
-        except Neo4jError as error:
-            if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
-                raise
-            records = begin(None)  # a release with one database refuses it on ``system``
-        with _bar() as show:
-            yield checked_rows((record["part"] for record in records), wanted), show
+        with ExitStack() as sessions:
+            try:
+                records = run(system_of(group) if group else database)
+            except Neo4jError as error:
+                if group:
+                    raise Failed(of_group(group, f"{error.message}")) from error
+                if database != SYSTEM_DATABASE or error.code != codes.UNSUPPORTED_COMMAND:
+                    raise
+                records = run(None)  # a release with one database refuses it on ``system``
+            yield (record["part"] for record in records)
+
+    with (
+        connected(address) as driver,
+        _refusals(address),
+        closing(cluster_rows(begin)) as rows,
+        _bar() as show,
+    ):
+        yield checked_rows(rows, wanted), show
 
 
 def _answers(address: str) -> bool:
@@ -545,12 +584,14 @@ def _restore(
         raise Failed(f"{flag} needs the directory or URL where `backup --every` keeps its backups")
     remedy = "Say which one to restore with --cluster ID, or name a file"
     names = [name] if name else choosing.backups_of_one_cluster(location, cluster, remedy)
+    ends = None
     if not name and moment is None:
         for note in choosing.only_in_older_backups(location, names):
             _warn(f"note: {note}")
-        moment = choosing.latest_moment(location, names, choice) if until else None
+        ends = choosing.latest_moments(location, names, choice) if until else {}
+        moment = max(ends.values(), default=None)
     if moment is not None:
-        with choosing.state_at(location, names, moment, choice, click.echo) as saved:
+        with choosing.state_at(location, names, moment, choice, click.echo, ends) as saved:
             _send(saved, address, choice)
         return
     with opened_saved(location, names[-1]) as saved:

@@ -33,6 +33,7 @@ from rayft.actors.database.databases.directory import (
     DEFAULT_DATABASE,
     DatabaseRecord,
     Directory,
+    DirectoryChange,
     not_found,
 )
 from rayft.graph.cypher.syntax.privileges import PrivilegeAction
@@ -52,6 +53,9 @@ class AccessRequest(Struct, frozen=True):
     # Of the backup, with their names here. One without a name may have been restored earlier.
     databases: tuple[tuple[DatabaseRecord, str], ...]
     with_users: bool = False
+    # By name, for databases of further groups. The first group does not hear that a restore has
+    # changed their UUIDs.
+    uuids: dict[str, str] = {}
 
 
 class AccessReport(Struct):
@@ -82,6 +86,9 @@ def decide_access(
         saved = decode_access(request.saved) if request.saved else Users()
     except ValueError as error:
         raise refused(f"The backup's users and roles cannot be read: {error}") from None
+    named = ((directory.named(name), uuid) for name, uuid in request.uuids.items())
+    elsewhere = (structs.replace(r, uuid=uuid) for r, uuid in named if r and not directory.holds(r))
+    directory = directory.changed(DirectoryChange(tuple(elsewhere)))
     pairs = []
     for record, name in request.databases:
         target = directory.named(name or record.name)

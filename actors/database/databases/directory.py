@@ -201,8 +201,11 @@ class Directory:
         return [record for record in self.branches if record.parent == parent.number]
 
     def without_branches(self) -> Directory:
-        kept = (record for record in self if not record.is_branch)
-        return Directory(kept, self.next_number, self.inherited, self.catalog, self.group)
+        return self.with_records(record for record in self if not record.is_branch)
+
+    def with_records(self, records: Iterable[DatabaseRecord]) -> Directory:
+        """A directory like this one with other records, which come by ascending number."""
+        return Directory(records, self.next_number, self.inherited, self.catalog, self.group)
 
     def named(self, name: str) -> DatabaseRecord | None:
         """The database with a name or alias, in any case. ``alias@name`` finds a branch, too."""

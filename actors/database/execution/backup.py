@@ -11,6 +11,10 @@ With the parameter ``$known``, the joined names of the blocks that the client ha
 the graphs' blocks, and only the others are sent. While the log has an older format, and on a server
 of an older release, the parameter has no effect.
 
+In a cluster of several groups, a server has only its own group's databases. It sends those as a
+part to a client that names its group in ``$group`` (``tools/backup/joining.py``). A client that
+only says that it ``$joins`` parts gets the list of groups, and any other one is refused.
+
 Graphs are roots, so nobody waits for a backup and a backup waits for nobody: it shows one moment,
 at which its bookmark had been applied, however long the client takes to fetch it. The rows are made
 as they are fetched. A backup lacks what belongs to the cluster: members, users' functions, and the
@@ -45,6 +49,7 @@ from rayft.actors.database.execution.stages import Event
 from rayft.actors.database.rpc.replies import Reply
 from rayft.actors.database.storage.backup_file import (
     LogPlace,
+    as_part,
     in_pieces,
     write_blocks,
     write_databases,
@@ -65,6 +70,10 @@ __all__ = ["Backups"]
 # The size of a row of a backup: large enough to be efficient, small enough for any driver.
 ROW_BYTES = 128 * 1024
 _P = PrivilegeAction
+_SEVERAL_GROUPS = (
+    "This cluster has several groups, so no server has all databases. Use `rayft backup` or a "
+    "handle of the servers' version, or back up one database. Nothing was done."
+)
 
 
 def _rows(file: Iterable[bytes]) -> Iterator[Batch]:
@@ -122,7 +131,7 @@ class Backups:
             # A copy of a branch stands alone.
             chosen = structs.replace(context.database.record, parent=None, parent_names=())
             directory = Directory((chosen,), inherited=directory.inherited)
-        numbers = {record.number for record in directory}
+        numbers = {record.number for record in directory if databases.directory.holds(record)}
         branches = tuple(
             b for b in databases.directory.branches if b.parent in numbers and not past
         )
@@ -149,17 +158,24 @@ class Backups:
         is_one_graph = first is not None and len(directory) == 1 and not context.request.database
 
         def file(created: str) -> Iterator[bytes]:
-            known = self._executor.parameters(context).get("known")
-            wanted = self._wanted(context, log_format)
+            parameters, saved = self._executor.parameters(context), directory
+            known, wanted = parameters.get("known"), self._wanted(context, log_format)
             manifest = None if wanted is None else selection.manifest(wanted)
+            if manifest and not only and parameters.get("group") == directory.group:
+                saved = directory.with_records(filter(directory.holds, directory))
+                manifest = as_part(manifest, directory, saved, graph_of, place)
+            elif directory.catalog.further or directory.group:
+                if parameters.get("joins") is not True:
+                    raise GraphError(_SEVERAL_GROUPS, code=codes.STATEMENT_ARGUMENT_ERROR)
+                return write_databases(directory.with_records(()), graph_of, place, created)
             if isinstance(known, bytes | bytearray) and log_format >= formats.CHECKPOINTS:
                 names = set(split_names(bytes(known)))
                 return write_blocks(
-                    directory, graph_of, place, created, only, names, manifest, log_format
+                    saved, graph_of, place, created, only, names, manifest, log_format
                 )
             if (is_one_graph and manifest is None) or log_format < formats.DATABASES:
                 return write_graph(graph_of(directory.default), place, created)
-            return write_databases(directory, graph_of, place, created, only, manifest)
+            return write_databases(saved, graph_of, place, created, only, manifest)
 
         self._executor.scheduler.long(
             partial(self._first_reply, directory, bool(only), file, place), context

@@ -33,7 +33,7 @@ import hashlib
 import struct
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Any, Final
 from uuid import UUID
 
@@ -41,7 +41,7 @@ from msgspec import structs
 
 from rayft.actors.base import formats
 from rayft.actors.database.databases.directory import FIRST, DatabaseRecord, Directory
-from rayft.actors.database.storage.backup_manifest import Manifest, graph_records
+from rayft.actors.database.storage.backup_manifest import GroupState, Manifest, graph_records
 from rayft.actors.database.storage.packed_blocks import (
     BlockPacker,
     PackedBlock,
@@ -69,6 +69,7 @@ __all__ = [
     "Contents",
     "DatabasesHead",
     "LogPlace",
+    "as_part",
     "check_digest",
     "graph_files",
     "in_pieces",
@@ -79,11 +80,13 @@ __all__ = [
     "read_graph_file",
     "read_in_order",
     "read_outline",
+    "read_pieces",
     "take_blocks",
     "uuid_of",
     "write_blocks",
     "write_databases",
     "write_graph",
+    "write_pieces",
 ]
 
 MAGIC: Final = b"RFTBACK1"
@@ -175,6 +178,17 @@ class Contents:
     lists: Mapping[int, BlockList] = field(default_factory=dict)  # in place of such files
     manifest: Manifest | None = None
 
+    @property
+    def groups(self) -> tuple[GroupState, ...]:
+        """The instants of the cluster's groups; empty if it had only one."""
+        return self.manifest.groups if self.manifest else ()
+
+    def log_of(self, group: int) -> tuple[str, int] | None:
+        """The id of a group's log, and the backup's index in it; None if it lacks the group."""
+        if not group:
+            return (self.manifest or self.head).cluster_id, self.head.index
+        return next(((g.cluster_id, g.index) for g in self.groups if g.number == group), None)
+
 
 # --- writing --------------------------------------------------------------------------------------
 
@@ -245,6 +259,40 @@ def write_blocks(
     yield from file_pieces(MAGIC, _stored_head(head, manifest), stream())
 
 
+def as_part(
+    manifest: Manifest,
+    directory: Directory,
+    saved: Iterable[DatabaseRecord],
+    graph_of: Callable[[DatabaseRecord], Root],
+    place: LogPlace,
+) -> Manifest:
+    """The manifest for one group's part of a backup, which has ``saved`` of its ``directory``."""
+    roots = ((record.number, graph_of(record)) for record in saved)
+    counts = {number: (root.node_count, root.relationship_count) for number, root in roots}
+    state = GroupState(
+        directory.group,
+        manifest.cluster_id,
+        place.index,
+        place.term,
+        directory.encode(),
+        counts=counts,
+    )
+    return structs.replace(manifest, groups=(state,))
+
+
+def write_pieces(
+    head: DatabasesHead,
+    directory: Directory,
+    manifest: Manifest,
+    pieces: Iterable[tuple[int | None, bytes]],
+) -> Iterator[bytes]:
+    """Yield the bytes of a file of format 4 or 5, with pieces that ``read_pieces`` has found."""
+    numbers: dict[int | None, int] = {None: _BLOCKS}
+    numbers.update((one.number, _section_of(one)) for one in graph_records(directory, manifest))
+    sections = (one for number, data in pieces for one in _numbered(numbers[number], [data]))
+    return file_pieces(MAGIC, asdict(head), chain(_outline(directory, manifest), sections))
+
+
 def _stored_head(head: DatabasesHead, manifest: Manifest | None) -> dict[str, Any]:
     return asdict(replace(head, format=_WITH_MANIFEST[head.format]) if manifest else head)
 
@@ -312,6 +360,22 @@ def read_backup_head(reader: FileReader) -> BackupHead:
 def read_outline(reader: FileReader) -> Contents:
     """Read only a backup's head, directory and manifest."""
     return _read_outline(read_backup_head(reader), _sections(reader))
+
+
+def read_pieces(reader: FileReader) -> tuple[Contents, Iterator[tuple[int | None, bytes]]]:
+    """A backup's outline, and the rest: pieces of graphs by number, and whole blocks by None."""
+    head, sections = read_backup_head(reader), _sections(reader)
+
+    def rest() -> Iterator[tuple[int | None, bytes]]:
+        splitter = RecordSplitter()
+        for section, pieces in sections:
+            for piece in pieces:
+                if section == _BLOCKS:
+                    yield None, b"".join(block.record for block in splitter.feed(piece))
+                else:
+                    yield _graph_number(section), piece
+
+    return _read_outline(head, sections), rest()
 
 
 def _read_outline(head: BackupHead, sections: Iterator[tuple[int, Iterator[bytes]]]) -> Contents:

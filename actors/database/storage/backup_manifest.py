@@ -11,10 +11,10 @@ from typing import Any
 
 from msgspec import MsgspecError, Struct, json, structs, to_builtins
 
-from rayft.actors.database.databases.directory import DatabaseRecord
+from rayft.actors.database.databases.directory import DatabaseRecord, Directory
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["Job", "Manifest", "Wanted", "graph_records"]
+__all__ = ["GroupState", "Job", "Manifest", "Wanted", "graph_records"]
 
 
 class Job(Struct, frozen=True):
@@ -37,6 +37,41 @@ class Wanted(Struct, frozen=True):
         return {"contents": to_builtins(self)}
 
 
+class GroupState(Struct, frozen=True):
+    """One group's instant in a backup, and what a replay of its log must begin with."""
+
+    number: int
+    cluster_id: str  # of the group's log
+    index: int
+    term: int
+    # The group's encoded directory. A joined backup has only the records that differ from its own
+    # directory's, and the numbers of those that the group did not know.
+    directory: str
+    unknown: tuple[int, ...] = ()
+    counts: dict[int, tuple[int, int]] = {}  # nodes and relationships by database, until joined
+
+    def relative_to(self, joined: Directory) -> GroupState:
+        """This state as a backup with the directory ``joined`` stores it."""
+        own = Directory.decode(self.directory)
+
+        def differs(record: DatabaseRecord) -> bool:
+            other = joined.numbered(record.number)
+            if other is not None and not own.holds(record):  # only the holder knows these
+                fields = {name: getattr(other, name) for name in ("uuid", "capture", "ttl_runs")}
+                record = structs.replace(record, **fields)
+            return record != other
+
+        directory = own.with_records(filter(differs, own)).encode()
+        unknown = tuple(one.number for one in joined if own.numbered(one.number) is None)
+        return structs.replace(self, directory=directory, unknown=unknown, counts={})
+
+    def own_directory(self, joined: Directory) -> Directory:
+        """The group's whole directory, without branches: the reverse of ``relative_to``."""
+        own = Directory.decode(self.directory)
+        records = {one.number: one for one in (*joined, *own)}
+        return own.with_records(records[number] for number in sorted(records.keys() - self.unknown))
+
+
 class Manifest(Struct, frozen=True):
     """What a backup says about itself. Readers skip the fields that they do not know."""
 
@@ -46,9 +81,13 @@ class Manifest(Struct, frozen=True):
     branches: tuple[DatabaseRecord, ...] = ()  # those that the backup holds
     omitted_branches: tuple[str, ...] = ()
     parent: DatabaseRecord | None = None  # of a branch that is saved as a database
+    groups: tuple[GroupState, ...] = ()  # empty if the cluster has one group
 
     def encode(self) -> bytes:
-        return json.encode(self)
+        fields = structs.asdict(self)
+        if not self.groups:
+            del fields["groups"]
+        return json.encode(fields)
 
     @staticmethod
     def decode(data: bytes) -> Manifest:

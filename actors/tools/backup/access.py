@@ -13,10 +13,10 @@ from rayft.actors.database.auth.passwords import blank_hashes
 from rayft.actors.database.auth.restored_access import AccessReport, AccessRequest
 from rayft.actors.database.auth.saved_access import decode_access, denials_on, encode_access
 from rayft.actors.database.auth.users import Users
-from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord
+from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
 from rayft.actors.database.storage.backup_file import Contents
 from rayft.actors.tools.backup.files import BackupRefused
-from rayft.actors.tools.backup.remote_directory import Run, listed
+from rayft.actors.tools.backup.remote_directory import Run, listed, read_directory
 from rayft.bolt import status as codes
 
 __all__ = ["SavedAccess"]
@@ -34,6 +34,7 @@ class SavedAccess:
         self._cluster_id = (manifest or contents.head).cluster_id
         self._run = run
         self._with_users = with_users
+        self._elsewhere: dict[str, list[str]] = {}  # the names in further groups, by UUID
         self.has_changed = False
         try:
             self._saved = decode_access(manifest.access) if manifest else Users()
@@ -41,6 +42,13 @@ class SavedAccess:
             raise BackupRefused(f"the backup is damaged: {error}") from error
         self.remarks: list[str] = []
         self.warnings: list[str] = []  # somebody may now read what was hidden
+
+    def note_databases(self, present: Directory) -> None:
+        """Take the cluster's databases, so that copies of a graph are found in all groups."""
+        self._elsewhere = {}
+        for record in present:
+            if record.group:
+                self._elsewhere.setdefault(record.uuid, []).append(record.name)
 
     def restore_denials(self, record: DatabaseRecord, name: str) -> None:
         """Give the database ``name`` the denials of one of the backup, before it gets its graph."""
@@ -75,6 +83,7 @@ class SavedAccess:
     def restore_users(self, targets: Mapping[DatabaseRecord, str]) -> None:
         """Restore all users and roles, with their privileges on these databases."""
         saved, targets = self._saved, {self._guarded(one): name for one, name in targets.items()}
+        self.note_databases(read_directory(self._run))
         report = self._send(saved, targets, with_users=True)
         self.has_changed = True
         by_number = {record.number: record for record in targets}
@@ -105,7 +114,8 @@ class SavedAccess:
         self, users: Users, targets: Mapping[DatabaseRecord, str], *, with_users: bool = False
     ) -> AccessReport:
         saved = encode_access(users) if self._manifest else ""
-        request = AccessRequest(self._cluster_id, saved, tuple(targets.items()), with_users)
+        uuids = {name: one.uuid for one in targets for name in self._elsewhere.get(one.uuid, ())}
+        request = AccessRequest(self._cluster_id, saved, tuple(targets.items()), with_users, uuids)
         for _ in range(2):  # a new leader can only say that it was done, and it may be repeated
             values = {"access": json.encode(request)}
             try:

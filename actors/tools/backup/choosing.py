@@ -6,20 +6,30 @@ Whatever else the folder holds that the user may have meant is reported. All fun
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 
-from rayft.actors.database.storage.backup_file import BackupHead
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.storage.backup_file import BackupHead, read_outline
 from rayft.actors.tools.backup.file_names import made_at
-from rayft.actors.tools.backup.files import BackupRefused, temporary_file
+from rayft.actors.tools.backup.files import (
+    BackupRefused,
+    damage_refused,
+    opened_backup,
+    temporary_file,
+)
+from rayft.actors.tools.backup.group_logs import of_group, with_log_of
+from rayft.actors.tools.backup.joining import GroupMissing, Part, join
 from rayft.actors.tools.backup.listing import (
     Heads,
     backup_heads,
     backup_outlines,
     clusters_of,
     log_heads,
+    outline_of,
 )
 from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.point_in_time import (
@@ -40,9 +50,12 @@ __all__ = [
     "backups_of_one_cluster",
     "later_transactions",
     "latest_moment",
+    "latest_moments",
     "only_in_older_backups",
     "state_at",
 ]
+
+_READ_BYTES = 2**20
 
 
 def backups_by_cluster(location: Location, cluster: str | None) -> dict[str, list[str]]:
@@ -102,22 +115,41 @@ def only_in_older_backups(location: Location, names: Sequence[str]) -> Iterator[
 
 def later_transactions(location: Location, backup: SavedBackup, name: str) -> Iterator[str]:
     """A sentence about the archived transactions that came after a backup, if there are any."""
-    logs, manifest = log_heads(location).readable, backup.contents.manifest
-    clusters = {head.cluster_id for head in logs.values() if head.backup == name}
-    clusters.add((manifest or backup.contents.head).cluster_id)
-    index = backup.contents.head.index
-    files = [
-        (n, head) for n, head in logs.items() if head.cluster_id in clusters and head.last > index
-    ]
-    if has_changes(location, files, index):
-        end = moment_text(chains_of(files)[-1].end)
+    ends, contents = [], backup.contents
+    for group in [state.number for state in contents.groups] or [FIRST_GROUP]:
+        folder, (cluster_id, index) = (
+            with_log_of(location, group),
+            contents.log_of(group) or ("", 0),
+        )
+        logs = log_heads(folder).readable
+        clusters = {cluster_id, *(head.cluster_id for head in logs.values() if head.backup == name)}
+        files = [(n, h) for n, h in logs.items() if h.cluster_id in clusters and h.last > index]
+        if has_changes(folder, files, index):
+            ends.append(chains_of(files)[-1].end)
+    if ends:
+        end = moment_text(max(ends))
         yield (
             f"left out: the transactions after this backup, which are archived up to {end}. "
             "--until latest restores them, too"
         )
 
 
-def latest_moment(location: Location, names: Sequence[str], choice: Choice) -> datetime | None:
+def latest_moments(location: Location, names: Sequence[str], choice: Choice) -> dict[int, datetime]:
+    """The ``latest_moment`` of each group whose log goes on behind the newest backup."""
+    outlines, ends = backup_outlines(location).readable, {}
+    states = next((outlines[name].groups for name in reversed(names) if name in outlines), ())
+    for group in [state.number for state in states] or [FIRST_GROUP]:
+        try:
+            if end := latest_moment(with_log_of(location, group), names, choice, group):
+                ends[group] = end
+        except BackupRefused as error:
+            raise BackupRefused(of_group(group, str(error))) from None
+    return ends
+
+
+def latest_moment(
+    location: Location, names: Sequence[str], choice: Choice, group: int = FIRST_GROUP
+) -> datetime | None:
     """The end of the log behind these backups; None if the newest backup is later than that.
 
     It is refused if a lost or damaged log file hides later transactions.
@@ -129,11 +161,11 @@ def latest_moment(location: Location, names: Sequence[str], choice: Choice) -> d
     made = made_at(names[-1])
     if (newest := outlines.get(names[-1])) is not None:
         made = datetime.fromisoformat(newest.head.created).replace(tzinfo=UTC)
-        manifest = newest.manifest
+        manifest, (cluster_id, index) = newest.manifest, newest.log_of(group) or ("", 0)
         # A server that was behind may have made it, and a single run may have left things out.
-        if chain and manifest and manifest.cluster_id == chain.cluster_id:
+        if chain and manifest and cluster_id == chain.cluster_id:
             lacks = choice.users > manifest.holds.users or choice.branches > manifest.holds.branches
-            if names[-1] not in chain.backups and (lacks or newest.head.index <= chain.last):
+            if names[-1] not in chain.backups and (lacks or index <= chain.last):
                 made = chain.end
     if chain is not None and chain.end >= made:
         end, last_name, remedy = chain.end, chain.files[-1][0], "Add --until '{}' instead"
@@ -157,30 +189,90 @@ def state_at(
     moment: datetime,
     choice: Choice,
     report: Callable[[str], None],
+    ends: Mapping[int, datetime] | None = None,
 ) -> Iterator[SavedBackup]:
-    """The state of a moment as a backup, from the newest usable one before it and the log."""
+    """The state of a moment as a backup, from the newest usable one before it and the log.
+
+    With ``ends`` from ``latest_moments``, each group is brought to the end of its own log.
+    """
+
+    def write_group(group: int, file: Path) -> None:
+        folder, end = with_log_of(location, group), moment if ends is None else ends.get(group)
+        plans = _plans(folder, names, end) if end else [_plan_without_log(folder, names[-1], group)]
+        for text in _write_by_any(folder, plans, end or moment, choice, file):
+            report(of_group(group, text))
+
+    name = f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}"
+    with temporary_file() as file:
+        write_group(FIRST_GROUP, file)
+        with opened_backup(file, name) as reader:
+            further = [group.number for group in read_outline(reader).directory.catalog.further]
+        if further:
+            with damage_refused(name):
+                _add_groups(file, further, write_group, choice.only)
+        yield SavedBackup(file, name)
+
+
+def _add_groups(
+    file: Path, further: Sequence[int], write_group: Callable[[int, Path], None], only: str
+) -> None:
+    """Replace the first group's part in ``file`` by the backup of all groups."""
+    parts, errors = {}, {}
+    with ExitStack() as files:
+        for group in (FIRST_GROUP, *further):
+            try:
+                if group:
+                    write_group(group, file)
+            except BackupRefused as error:  # it matters only if the group has a database
+                errors[group] = str(error)
+                continue
+            opened = files.enter_context(file.open("rb"))
+            file.unlink()
+            parts[group] = Part(iter(partial(opened.read, _READ_BYTES), b""))
+        try:
+            rows = join(parts, only)
+        except GroupMissing as error:
+            reason = errors.get(error.group, "no log of that group is archived for this moment")
+            raise BackupRefused(
+                f"{error}, and {reason}. --database restores one of another group"
+            ) from None
+        with file.open("wb") as joined:
+            joined.writelines(rows)
+
+
+def _plans(location: Location, names: Sequence[str], moment: datetime) -> list[Plan]:
     logs = log_heads(location)
     try:
-        plans = plan_restore(chains_of(logs.readable.items()), names, moment)
+        return plan_restore(chains_of(logs.readable.items()), names, moment)
     except BackupRefused as error:
         raise BackupRefused(". ".join([str(error), *logs.unreadable.values()][:2])) from None
-    with temporary_file() as file:
-        used, errors = "", []
-        for plan in plans:
-            try:
-                index, is_whole = _write_state(location, plan, moment, choice, file)
-            except BackupRefused as error:
-                errors.append(error)
-                continue
-            used = f"used {plan.backup} and the log from there to index {index}"
-            if is_whole:
-                break
-        if not used:
-            raise errors[0]
-        for text in dict.fromkeys(map(str, errors)):
-            report(f"{text}. Another backup is used")
-        report(used)
-        yield SavedBackup(file, f"the state of {moment:%Y-%m-%d %H:%M:%S %Z}")
+
+
+def _plan_without_log(location: Location, name: str, group: int) -> Plan:
+    with damage_refused(name):
+        place = outline_of(location, name).log_of(group)
+    if place is None:
+        raise BackupRefused("that group is newer than the last backup")
+    return Plan(name, place[1], made_at(name), (), place[0])
+
+
+def _write_by_any(
+    location: Location, plans: Sequence[Plan], moment: datetime, choice: Choice, file: Path
+) -> list[str]:
+    """Write the state of a moment by the first plan that works, and return what to report."""
+    used, errors = "", []
+    for plan in plans:
+        try:
+            index, is_whole = _write_state(location, plan, moment, choice, file)
+        except BackupRefused as error:
+            errors.append(error)
+            continue
+        used = f"used {plan.backup} and the log from there to index {index}"
+        if is_whole:
+            break
+    if not used:
+        raise errors[0]
+    return [*(f"{text}. Another backup is used" for text in dict.fromkeys(map(str, errors))), used]
 
 
 def _write_state(

@@ -47,7 +47,7 @@ from rayft.actors.tools.backup.files import HEAD_BYTES_MAX, BackupRefused
 from rayft.actors.tools.backup.locations import Location
 from rayft.graph.errors import CorruptionError
 
-__all__ = ["AnswerOfLog", "AskLog", "LogArchiver"]
+__all__ = ["AnswerOfLog", "AskLog", "LogArchiver", "Scope"]
 
 # A failure of the cluster and of the whole archive's host at once loses what is younger.
 INTERVAL_SECONDS = 10.0
@@ -70,6 +70,8 @@ class AnswerOfLog:
 
 # (after, archived, archived_ms) to the answer; raises ``BackupRefused``.
 AskLog = Callable[[int, int, int], AnswerOfLog]
+# Wraps the work of a thread.
+Scope = Callable[[Callable[[], None]], None]
 
 
 class LogArchiver:
@@ -114,7 +116,7 @@ class LogArchiver:
         """When the last entry that is archived was proposed, in seconds since 1970."""
         return self._latest_ms / 1000
 
-    def start(self, scope: Callable[[Callable[[], None]], None] = lambda run: run()) -> None:
+    def start(self, scope: Scope = lambda run: run()) -> None:
         """Start archiving in a thread until ``stop``. ``scope`` wraps the thread's work."""
 
         def work() -> None:
@@ -134,6 +136,11 @@ class LogArchiver:
             self._thread.join(LAST_TURN_SECONDS_MAX)
             if self._thread.is_alive():
                 self._report("the newest transactions are not archived: the next start does that")
+
+    def abandon(self) -> None:
+        """Stop without a report, because the log's group was dropped."""
+        self._report = lambda text: None
+        self._stopped.set()
 
     def turn(self) -> None:
         """Archive what is committed by now. A failure is reported once, and tried again."""

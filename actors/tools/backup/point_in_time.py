@@ -104,7 +104,7 @@ class Chain:
         """The way from one of the backups to a moment, or else to the end."""
         index, made = self.backups[backup]
         files = [(name, head) for name, head in self.files if head.last > index]
-        return Plan(backup, index, made, tuple(_up_to(files, moment or self.end)))
+        return Plan(backup, index, made, tuple(_up_to(files, moment or self.end)), self.cluster_id)
 
 
 def chains_of(heads: Iterable[tuple[str, LogHead]]) -> list[Chain]:
@@ -130,6 +130,7 @@ class Plan:
     after: int
     made: datetime
     files: tuple[tuple[str, LogHead], ...]
+    cluster_id: str = ""  # of the log, which tells the group
 
 
 def plan_restore(chains: Sequence[Chain], names: Sequence[str], moment: datetime) -> list[Plan]:
@@ -196,7 +197,7 @@ def replay(
 
     Raises ``ReplayStopped``, or ``BackupRefused`` for the backup itself.
     """
-    replica = ReplayedBackup(backup, scratch, branches=branches)
+    replica = ReplayedBackup(backup, scratch, branches=branches, cluster_id=plan.cluster_id)
     if replica.applied_index != plan.after:
         raise BackupRefused(f"{backup.name} is not the backup that the archived log names")
     commands, reached, next_ms = CommandAssembler(), plan.after, 0

@@ -5,17 +5,23 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any, Final
 
+from neo4j import Session
+from neo4j.exceptions import Neo4jError
+
 from rayft.actors.base.cypher_dialects import DIALECTS, NEO4J
 from rayft.actors.database.databases.directory import SYSTEM_DATABASE, DatabaseRecord, Directory
+from rayft.bolt import status as codes
 from rayft.graph.storage.cdc.change_log import MODES, OFF
 
 __all__ = [
     "SET_FALLBACK",
     "Run",
     "alias_statement",
+    "further_groups",
     "listed",
     "read_directory",
     "setting_statements",
+    "system_of",
 ]
 
 # Runs a statement with parameters in a database, and returns its rows.
@@ -23,6 +29,21 @@ Run = Callable[[str, str, dict[str, Any]], Sequence[Any]]
 
 SET_FALLBACK: Final = "ALTER DATABASE neo4j SET OPTION fallback true"
 NAMES_SHOWN_MAX: Final = 10
+
+
+def system_of(group: int) -> str:
+    """The database of a session whose commands about servers and logs go to one group."""
+    return f"{SYSTEM_DATABASE}@{group}" if group else SYSTEM_DATABASE
+
+
+def further_groups(session: Session) -> list[int]:
+    """The numbers of all groups but the first. Raises the driver's errors."""
+    try:
+        return [row["group"] for row in session.run("SHOW GROUPS") if row["group"]]
+    except Neo4jError as error:
+        if error.code not in (codes.STATEMENT_SYNTAX_ERROR, codes.UNSUPPORTED_COMMAND):
+            raise
+        return []  # an earlier release
 
 
 def read_directory(run: Run) -> Directory:
@@ -50,6 +71,7 @@ def read_directory(run: Run) -> Directory:
             capture=options.get("txLogEnrichment", OFF),
             nested_properties=bool(options.get("nestedProperties")),
             dialect=options.get("dialect", NEO4J),
+            group=row.get("group") or 0,
         )
         records.append(record)
     return Directory(records, len(records), inherited)

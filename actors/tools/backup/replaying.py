@@ -2,6 +2,10 @@
 
 It keeps branches only on request. A branch that begins in a state from before the backup cannot be
 rebuilt; it is left out and named, so that it does not stand in the way of the databases.
+
+Of a cluster with several groups, it replays one, and writes that group's part (``joining.py``). The
+part also has the last state of each database that has left, since the log of the next group may
+end before its arrival.
 """
 
 from __future__ import annotations
@@ -16,18 +20,19 @@ from rayft.actors.database.auth.saved_access import decode_access, encode_access
 from rayft.actors.database.databases.directory import (
     FIRST,
     DatabaseRecord,
-    Directory,
     DirectoryChange,
 )
 from rayft.actors.database.state_machine.replica import Replica
 from rayft.actors.database.storage.backup_file import (
     DatabasesHead,
     LogPlace,
+    as_part,
     write_databases,
     write_graph,
 )
 from rayft.actors.database.storage.backup_manifest import graph_records
 from rayft.actors.raft.messages import Entry
+from rayft.actors.tools.backup.files import BackupRefused
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.backup.scratch import Scratch
 from rayft.graph.storage.store import Root
@@ -36,31 +41,44 @@ __all__ = ["ReplayedBackup"]
 
 
 class ReplayedBackup(Replica):
-    """The databases of a backup, loaded into ``scratch``. Raises ``BackupRefused``."""
+    """The databases of a backup, loaded into ``scratch``. Raises ``BackupRefused``.
+
+    If the backup has several groups, ``cluster_id`` is that of one group's log.
+    """
 
     has_branches = False
     past_has_triggers = True  # a backup does not say which format its log has
 
-    def __init__(self, backup: SavedBackup, scratch: Scratch, *, branches: bool) -> None:
+    def __init__(
+        self, backup: SavedBackup, scratch: Scratch, *, branches: bool, cluster_id: str = ""
+    ) -> None:
         super().__init__()
         self._contents = contents = backup.contents
         self._scratch = scratch
         manifest, directory = contents.manifest, contents.directory
         self._keeps_branches = bool(branches and manifest and manifest.holds.branches)
         self.omitted_branches: dict[int, str] = {}  # of those that the log creates, by number
-        records = graph_records(directory, manifest if branches else None)
+        self._departed: dict[int, dict[DatabaseRecord, Root]] = {}  # each with its branches
+        state = next((one for one in contents.groups if one.cluster_id == cluster_id), None)
+        held = [one for one in directory if state is None or one.group == state.number]
+        records = graph_records(held, manifest if branches else None)
         roots = backup.load(scratch, {record.number for record in records})
         if isinstance(contents.head, DatabasesHead):
             self.format = formats.BACKUP_MANIFESTS if manifest else formats.DATABASES
         else:
             root = roots[FIRST.number]
             records = [structs.replace(FIRST, uuid=root.database, capture=root.changes.mode)]
+        if state is not None:
+            self.format, directory = formats.GROUPS, state.own_directory(directory)
+            records = [*directory, *(one for one in records if one.is_branch)]
+        # These had left or were dropped by the end of the backup, which therefore lacks them.
+        lacking = [r.number for r in records if directory.holds(r) and r.number not in roots]
         listed = sorted((one for one in records if one.number >= 0), key=lambda one: one.number)
-        self.databases.restore(Directory(listed, directory.next_number, directory.inherited), roots)
+        self.databases.restore(directory.with_records(listed), roots, suspended=lacking)
         scratch.graphs = {}
         if manifest:
             self.users = decode_access(manifest.access)
-        self.applied_index = contents.head.index
+        self.applied_index = (state or contents.head).index
         self.begin_pasts()  # a reset in the log names an earlier state
 
     def replay(self, entry: Entry) -> None:
@@ -70,6 +88,24 @@ class ReplayedBackup(Replica):
             heads = {one.record.number: one.head for one in self.databases.open}
             kept = self.pasts.shelf.changes.items()
             self._scratch.store(heads | {n: root for n, root in kept if isinstance(root, Root)})
+
+    def _change_databases(self, change: DirectoryChange) -> None:
+        directory = self.databases.directory
+        for record in change.stored:
+            before = directory.numbered(record.number)
+            if directory.holds(record):
+                self._departed.pop(record.number, None)
+            elif before is not None and self._has_graph(before):
+                branches = directory.branches_of(before)
+                bases = (structs.replace(one, number=~one.number) for one in branches)
+                self._departed[record.number] = {
+                    one: self._numbered(one.number).view() for one in (before, *branches, *bases)
+                }
+        super()._change_databases(change)
+
+    def _has_graph(self, record: DatabaseRecord) -> bool:
+        databases = self.databases
+        return databases.directory.holds(record) and record.number not in databases.suspended
 
     def _without_missing_branches(self, change: DirectoryChange) -> DirectoryChange:
         known = super()._without_missing_branches(change)
@@ -93,16 +129,25 @@ class ReplayedBackup(Replica):
         created = moment.astimezone(UTC).replace(tzinfo=None).isoformat()
         if self.format < formats.DATABASES and len(databases.directory) == 1:
             return write_graph(databases.default.view(), place, created)
+        departed = {one: root for each in self._departed.values() for one, root in each.items()}
         if manifest:
+            left = (one for one in departed if one.is_branch and one.number >= 0)
             manifest = structs.replace(
                 manifest,
                 access=encode_access(self.users),
-                branches=tuple(databases.directory.branches),
+                branches=(*databases.directory.branches, *left),
+                groups=(),
                 omitted_branches=tuple(self.omitted_branches.values()),
             )
 
         def graph_of(record: DatabaseRecord) -> Root:
-            return self._numbered(record.number).view()
+            return departed.get(record) or self._numbered(record.number).view()
 
         directory = databases.directory.without_branches()
+        if manifest and directory.catalog.further:
+            held = [*filter(self._has_graph, directory), *(r for r in departed if not r.is_branch)]
+            manifest = as_part(manifest, directory, held, graph_of, place)
+            directory = directory.with_records(sorted(held, key=lambda one: one.number))
+        elif directory.catalog.further:
+            raise BackupRefused("the cluster had several groups then, and the backup is older")
         return write_databases(directory, graph_of, place, created, manifest=manifest)

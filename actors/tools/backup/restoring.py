@@ -116,6 +116,11 @@ def check_holds(backup: SavedBackup, choice: Choice) -> None:
 def _left_out(contents: Contents, choice: Choice) -> Iterator[str]:
     manifest = contents.manifest
     holds = manifest.holds if manifest else Wanted()
+    if contents.groups and not (choice.only or choice.target):
+        yield (
+            f"the backup is of {len(contents.groups)} groups, each at its own instant. New "
+            "databases were spread over the groups that this cluster has"
+        )
     lacking = []
     for what, flag, is_chosen, is_held in (
         ("users, roles, grants", "--users", choice.users, holds.users),
@@ -147,6 +152,7 @@ class _Restore:
         is_part = isinstance(head, DatabasesHead) and head.only
         self.is_whole = not (is_part or choice.only or choice.target)
         self._present = read_directory(run)
+        self.access.note_databases(self._present)
         # The names of the cluster's databases, by their names and aliases.
         self.existing = {name: each.name for each in self._present for name in each.names}
         self._branches: dict[int | None, list[DatabaseRecord]] = {}  # by parent

@@ -20,6 +20,7 @@ from __future__ import annotations
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import timedelta
+from math import inf
 
 from msgspec import structs
 
@@ -29,7 +30,7 @@ from rayft.actors.database.storage.log_file import LogHead
 from rayft.actors.tools.backup.file_names import made_at
 from rayft.actors.tools.backup.remote_directory import listed
 
-__all__ = ["Policy", "Verdict", "decide_retention"]
+__all__ = ["Policy", "Verdict", "decide_retention", "expired_group_logs"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +49,8 @@ class Verdict:
 
     expired: list[str]
     reasons: list[str]
+    # The backups that stay, by job. This run's come first.
+    kept: Sequence[Sequence[str]] = field(default=((),), compare=False)
 
 
 def decide_retention(
@@ -86,7 +89,20 @@ def decide_retention(
     others = [*by_maker.values(), *last_copies]
     needed_from = min(backups[name].head.index for name in own[start:])
     old_logs = _expired_logs(logs, policy.log_cluster_id, needed_from, [own[start:], *others])
-    return Verdict([*reversed(expired), *old_logs], reasons)
+    return Verdict([*reversed(expired), *old_logs], reasons, [own[start:], *others])
+
+
+def expired_group_logs(
+    backups: Mapping[str, Contents], verdict: Verdict, group: int, logs: Mapping[str, LogHead]
+) -> list[str]:
+    """The log files of a further group that only the expired backups have led to."""
+    places = {name: place for name, one in backups.items() if (place := one.log_of(group))}
+    expired = []
+    for cluster_id in {places[name][0] for name in verdict.expired if name in places}:
+        own = [places[name] for name in verdict.kept[0] if name in places]
+        indexes = (index for log, index in own if log == cluster_id)
+        expired += _expired_logs(logs, cluster_id, min(indexes, default=inf), verdict.kept)
+    return expired
 
 
 def _other_maker(backup: Contents, log_cluster_id: str, newest: Contents, policy: Policy) -> str:
@@ -139,7 +155,10 @@ def _things(backup: Contents) -> dict[Hashable, str]:
 
 
 def _expired_logs(
-    logs: Mapping[str, LogHead], cluster_id: str, needed_from: int, groups: Sequence[Sequence[str]]
+    logs: Mapping[str, LogHead],
+    cluster_id: str,
+    needed_from: float,
+    groups: Sequence[Sequence[str]],
 ) -> list[str]:
     """One cluster's log files up to the index ``needed_from`` that no group of backups needs."""
     own = {name: head for name, head in logs.items() if head.cluster_id == cluster_id}

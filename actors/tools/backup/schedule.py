@@ -19,6 +19,7 @@ from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import Job
 from rayft.actors.tools.backup.file_names import made_at
 from rayft.actors.tools.backup.files import BackupRefused
+from rayft.actors.tools.backup.group_logs import with_log_of
 from rayft.actors.tools.backup.leases import Lease
 from rayft.actors.tools.backup.listing import (
     backup_outlines,
@@ -27,7 +28,7 @@ from rayft.actors.tools.backup.listing import (
 from rayft.actors.tools.backup.locations import Location
 from rayft.actors.tools.backup.log_archive import INTERVAL_SECONDS, LogArchiver
 from rayft.actors.tools.backup.pruning import prune
-from rayft.actors.tools.backup.retention import Policy, decide_retention
+from rayft.actors.tools.backup.retention import Policy, decide_retention, expired_group_logs
 
 __all__ = ["BackupMetrics", "Schedule"]
 
@@ -145,6 +146,12 @@ class Schedule:
         verdict = decide_retention(backups.readable, logs.readable, newest, policy)
         for reason in verdict.reasons:
             self._report(reason)
+        groups = {state.number for one in backups.readable.values() for state in one.groups[1:]}
+        for group in groups if policy.log_cluster_id else ():
+            folder = with_log_of(self._location, group)
+            heads = log_heads(folder).readable
+            for name in expired_group_logs(backups.readable, verdict, group, heads):
+                folder.remove(name)
         for name in verdict.expired:
             self._location.remove(name)
 

@@ -24,7 +24,8 @@ import os
 import time
 import warnings
 import weakref
-from collections.abc import Callable, Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from datetime import datetime, timedelta
 from functools import partial
 from html import escape
@@ -37,6 +38,8 @@ from rayft.actors.database.databases.positions import past_name
 from rayft.actors.database.storage.backup_file import BackupHead
 from rayft.actors.database.storage.backup_manifest import Wanted
 from rayft.actors.tools.backup.files import checked_rows, receive_backup
+from rayft.actors.tools.backup.joining import cluster_rows
+from rayft.actors.tools.backup.remote_directory import system_of
 from rayft.actors.tools.backup.restoring import Choice, restore_backup
 from rayft.actors.tools.backup.saved import SavedBackup
 from rayft.actors.tools.client.arrays.array_methods import ArrayMethods
@@ -523,19 +526,24 @@ class Database(ArrayMethods, GraphMethods, RefreshMethods, ServerMethods):
         """Write a backup to a file, and return a description of its contents.
 
         The backup holds the database that this handle names, or all databases if it names none.
-        They stay in service. The backup shows one moment, and includes all that this handle has
-        seen or written. An existing file is replaced only when the new one is complete. Raises
-        ``QueryError`` or ``BackupRefused``.
+        They stay in service. The backup shows one moment for each group of servers, and includes
+        all that this handle has seen or written. An existing file is replaced only when the new one
+        is complete. Raises ``QueryError`` or ``BackupRefused``.
 
         Args:
             users: also save users, the hashes of their passwords, roles and privileges.
             branches: also save the branches of the databases.
         """
         wanted = Wanted(users, branches)
-        rows = self.use(self.name or SYSTEM_DATABASE).query("BACKUP DATABASE", wanted.parameters())
-        return receive_backup(
-            Path(path), checked_rows(with_progress(row["part"] for row in rows), wanted)
-        )
+
+        @contextmanager
+        def begin(group: int, parameters: dict[str, Any]) -> Iterator[Iterator[bytes]]:
+            handle = self.use(system_of(group) if group else self.name or SYSTEM_DATABASE)
+            rows = handle.query("BACKUP DATABASE", wanted.parameters() | parameters)
+            yield (row["part"] for row in rows)
+
+        with closing(cluster_rows(begin)) as parts:
+            return receive_backup(Path(path), checked_rows(with_progress(parts), wanted))
 
     def restore(
         self,

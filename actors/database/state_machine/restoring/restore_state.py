@@ -104,7 +104,11 @@ class StateSteps:
         last = replica.standby.get(report.only)
         if last and last.taken_over_at is not None and report.taken_over_at is None:
             database = replica.databases.named(report.only) if report.only else replica.database
-            if not database.head.changes.following:  # the command has not noticed the take-over
+            if replica.databases.directory.holds(database.record):
+                follows_anew = bool(database.head.changes.following)
+            else:  # only its group knows; a command that began later repeats the take-over's time
+                follows_anew = report.time_ms == last.time_ms
+            if not follows_anew:  # the command has not noticed the take-over
                 raise refused("This cluster has taken over, and follows no other one")
         report = structs.replace(report, time_ms=int(executor.runtime.time_of_day() * 1000))
         payload = log_commands.encode(StandbyReported(report, transaction_id(context)))

@@ -150,6 +150,7 @@ class StandbyCluster:
         lags = sorted(self._lags.values(), key=lambda lag: (not lag.reason, -lag.seconds))
         report = structs.replace(
             self._new_report(self._cluster),
+            time_ms=self._last.time_ms if self._last else 0,
             lags=tuple(lags[:LAGS_MAX]),
             problem_count=sum(lag.is_problem for lag in lags),
         )

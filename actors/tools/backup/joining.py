@@ -1,0 +1,214 @@
+"""Joins the backups of a cluster's groups into one ordinary backup.
+
+Each group sends a *part*: a backup of the databases that it holds, as of one index of its own log.
+The first group is asked last. It says which databases there are, with their names and denials, so
+no denial is older than the data that it guards.
+
+The outlines of all parts are read before any graph. A database that has moved between two instants
+is in two parts or in none. In the first case the copy with more moves counts, and in the second
+all groups are asked again.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, ExitStack
+from dataclasses import replace
+from hashlib import sha256
+from itertools import chain, zip_longest
+from typing import Any
+
+from msgspec import structs
+
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.database.databases.directory import DatabaseRecord, Directory
+from rayft.actors.database.storage.backup_file import (
+    DatabasesHead,
+    read_in_order,
+    read_outline,
+    read_pieces,
+    write_pieces,
+)
+from rayft.actors.database.storage.backup_manifest import Manifest, graph_records
+from rayft.actors.tools.backup.files import BackupRefused, damage_refused, temporary_file
+
+__all__ = ["GroupMissing", "Part", "cluster_rows", "join"]
+
+# A move has no holder for less than a second, unless a leader is lost just then.
+ATTEMPTS_MAX = 60
+PAUSE_SECONDS = 0.5
+_ANSWER = "the server's answer"
+
+# Runs BACKUP DATABASE in a group, with further parameters, and provides its rows.
+Begin = Callable[[int, dict[str, Any]], AbstractContextManager[Iterable[bytes]]]
+
+
+class _Unsettled(BackupRefused):
+    """The parts do not fit together, but those of a later moment may."""
+
+
+class GroupMissing(_Unsettled):
+    """A database is in a group of which there is no part."""
+
+    def __init__(self, record: DatabaseRecord) -> None:
+        super().__init__(f"the database {record.name} is in group {record.group}")
+        self.group = record.group
+
+
+class Part:
+    """One group's backup, of which only the outline has been read. Raises ``CorruptionError``."""
+
+    def __init__(self, rows: Iterable[bytes]) -> None:
+        outline, self.pieces = read_pieces(read_in_order(rows))
+        head, manifest = outline.head, outline.manifest
+        if not isinstance(head, DatabasesHead) or manifest is None or len(manifest.groups) != 1:
+            raise BackupRefused(f"{_ANSWER} is not the backup of one group")
+        self.head, self.manifest, self.saved = head, manifest, outline.directory
+        (self.state,) = manifest.groups
+        self.directory = Directory.decode(self.state.directory)
+
+
+def cluster_rows(
+    begin: Begin, pause: Callable[[float], None] = time.sleep
+) -> Generator[bytes, None, None]:
+    """Yield the bytes of one backup, however many groups the cluster has.
+
+    Raises ``BackupRefused``, and what ``begin`` raises.
+    """
+    for attempt in range(1, ATTEMPTS_MAX + 1):
+        with damage_refused(_ANSWER), ExitStack() as results:
+            with begin(FIRST_GROUP, {"joins": True}) as answer:
+                rows, first_rows = iter(answer), list[bytes]()
+                catalog = read_outline(read_in_order(_noted(rows, first_rows))).directory.catalog
+                if not catalog.further:
+                    yield from chain(first_rows, rows)
+                    return
+            numbers = [group.number for group in reversed(catalog.groups)]
+            parts = {n: Part(results.enter_context(begin(n, {"group": n}))) for n in numbers}
+            try:
+                _check_first_is_newest(parts)
+                joined = join(parts)
+            except _Unsettled:
+                if attempt == ATTEMPTS_MAX:
+                    raise
+            else:
+                yield from joined
+                return
+        pause(PAUSE_SECONDS)
+
+
+def _noted(rows: Iterator[bytes], seen: list[bytes]) -> Iterator[bytes]:
+    for row in rows:
+        seen.append(row)
+        yield row
+
+
+def _check_first_is_newest(parts: Mapping[int, Part]) -> None:
+    version = parts[FIRST_GROUP].directory.catalog.version
+    if any(part.directory.catalog.version > version for part in parts.values()):
+        raise _Unsettled("the server that answers for the first group is behind. Ask another one")
+
+
+def join(parts: Mapping[int, Part], only: str = "") -> Iterator[bytes]:
+    """The bytes of one backup with the databases of all parts.
+
+    Raises ``BackupRefused`` at once if a database is in no part. With ``only``, the name of one
+    database, the others may be missing.
+    """
+    first, records = parts[FIRST_GROUP], []
+    for listed in first.directory:
+        try:
+            if (held := _newest_copy(listed, parts)) is not None:
+                records.append(_with_own_fields(listed, held))
+        except _Unsettled:
+            if not only or only.lower() in listed.names:
+                raise
+    directory = first.directory.with_records(records)
+    manifest = _manifest(parts, directory)
+    counts = [parts[record.group].state.counts[record.number] for record in records]
+    head = replace(
+        first.head,
+        databases=len(records),
+        nodes=sum(nodes for nodes, _ in counts),
+        relationships=sum(relationships for _, relationships in counts),
+        digest=sha256(directory.encode().encode()).hexdigest(),
+        created=max(part.head.created for part in parts.values()),
+    )
+    groups = {record.number: record.group for record in records}
+    graphs = [
+        (groups[one.number if one.parent is None else one.parent], one.number)
+        for one in graph_records(directory, manifest)
+    ]
+    return write_pieces(head, directory, manifest, _in_order(parts, graphs))
+
+
+def _newest_copy(listed: DatabaseRecord, parts: Mapping[int, Part]) -> DatabaseRecord | None:
+    """A database's record in the part that counts; None if it is newer than its group's part."""
+
+    def newest(directories: Iterable[Directory]) -> DatabaseRecord | None:
+        found = filter(None, (one.numbered(listed.number) for one in directories))
+        return max(found, key=lambda record: record.move_count, default=None)
+
+    placed = newest(part.directory for part in parts.values()) or listed
+    if placed.group not in parts:
+        raise GroupMissing(placed)
+    there = parts[placed.group].directory.numbered(listed.number)
+    saved = newest(part.saved for part in parts.values())
+    if there is not None and there.group == placed.group:  # an earlier copy would lack writes
+        saved = saved if saved is not None and saved.move_count >= there.move_count else None
+    if saved is None and (there is not None or placed.move_count):
+        raise _Unsettled(
+            f"the database {listed.name} is on its way to group {placed.group}, and no group has "
+            "it at this moment"
+        )
+    return saved
+
+
+def _with_own_fields(record: DatabaseRecord, held: DatabaseRecord) -> DatabaseRecord:
+    """A record with what only the database's holder knows."""
+    names = "uuid", "capture", "ttl_runs", "group", "move_count"
+    return structs.replace(record, **{name: getattr(held, name) for name in names})
+
+
+def _manifest(parts: Mapping[int, Part], directory: Directory) -> Manifest:
+    groups = {record.number: record.group for record in directory}
+    branches = (
+        branch
+        for group, part in parts.items()
+        for branch in part.manifest.branches
+        if branch.parent is not None and groups.get(branch.parent) == group
+    )
+    omitted = chain.from_iterable(part.manifest.omitted_branches for part in parts.values())
+    return structs.replace(
+        parts[FIRST_GROUP].manifest,
+        branches=tuple(branches),
+        omitted_branches=tuple(sorted(set(omitted))),
+        groups=tuple(parts[group].state.relative_to(directory) for group in sorted(parts)),
+    )
+
+
+def _in_order(
+    parts: Mapping[int, Part], graphs: Sequence[tuple[int, int]]
+) -> Iterator[tuple[int | None, bytes]]:
+    """Yield all blocks as they come, and then the graphs, which are given as (group, number).
+
+    The parts are read in turns, because a server closes a result that nobody fetches.
+    """
+    places: dict[tuple[int, int], list[tuple[int, int]]] = {graph: [] for graph in graphs}
+    with temporary_file() as path, path.open("w+b") as file:
+        for turn in zip_longest(*(part.pieces for part in parts.values())):
+            for group, piece in zip(parts, turn, strict=True):
+                if piece is None:
+                    continue
+                number, data = piece
+                if number is None:
+                    yield piece
+                elif (group, number) in places:
+                    places[group, number].append((file.tell(), file.write(data)))
+        for (group, number), found in places.items():
+            if not found:
+                raise BackupRefused(f"group {group} has not sent all of its graphs")
+            for offset, size in found:
+                file.seek(offset)
+                yield number, file.read(size)
