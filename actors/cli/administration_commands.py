@@ -11,9 +11,9 @@ import json
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, replace
+from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, Protocol
 
 import click
 from neo4j.exceptions import DriverError, Neo4jError
@@ -23,8 +23,10 @@ from rayft.actors.base.errors import OLDER
 from rayft.actors.cli.cluster_status import (
     ClusterStatus,
     databases_of,
+    json_of_groups,
     rows_without_leader,
     status_of,
+    together,
 )
 from rayft.actors.cli.command_client import (
     Failed,
@@ -34,9 +36,11 @@ from rayft.actors.cli.command_client import (
     address_option,
     connected,
 )
-from rayft.actors.cli.rolling_restart import NotHealthy, restart_servers
+from rayft.actors.cli.rolling_restart import MEMBERS, NotHealthy, restart_servers
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.database.databases.catalog import FIRST_GROUP, GROUP_MAX
 from rayft.actors.database.statements.administration import SERVER_COLUMNS, parse_server_action
+from rayft.actors.tools.backup.remote_directory import UNKNOWN_STATEMENT, system_of
 from rayft.bolt import status as codes
 from rayft.graph.cypher.syntax.commands import (
     AddServer,
@@ -65,9 +69,20 @@ __all__ = [
 POLL_SECONDS = 0.5
 LOOKS_FOR_LEADER = 4  # there may be an election
 MEETING_SECONDS = 20.0
+_DATABASES = (
+    "SHOW DATABASES YIELD name, type, access, requestedStatus WHERE type <> 'system' "
+    "RETURN DISTINCT name, access, requestedStatus"
+)
 
 
 _ID = click.IntRange(1, SERVER_ID_MAX)
+_in_group = click.option(
+    "--group",
+    metavar="N",
+    type=click.IntRange(FIRST_GROUP, GROUP_MAX),
+    default=FIRST_GROUP,
+    help="The group of servers to change, if the cluster has several.  [default: the first]",
+)
 _wait = click.option(
     "--wait",
     is_flag=True,
@@ -103,7 +118,8 @@ def _group() -> None:
 def _servers(address: str) -> None:
     """Show the servers of the cluster."""
     with _asking(address) as ask:
-        _print_table(SERVER_COLUMNS, _rows(ask))
+        rows = _rows_of_all_groups(ask)
+        _print_table(["group"] * ("group" in rows[0]) + SERVER_COLUMNS, rows)
 
 
 @_group.command("status")
@@ -122,19 +138,51 @@ def _status(as_json: bool, watch: float | None, address: str) -> None:
     """
     while True:
         with _asking(address) as ask:
-            status = _status_by(ask)
+            groups = _statuses_by(ask)
         if watch and not as_json:
             click.clear()
-        _print_status(status, as_json)
+        _print_status(groups, as_json)
         if not watch:
             break
         time.sleep(watch)
-    if status.problems:
+    if any(status.problems for status in groups.values()):
         raise click.exceptions.Exit(NOT_DONE_STATUS)
 
 
-def _status_by(ask: Ask) -> ClusterStatus:
-    rows, storage = _rows_and_storage(ask)
+def _statuses_by(ask: Ask) -> dict[int, ClusterStatus]:
+    """The status of each group."""
+    try:
+        groups = _groups(ask)
+    except NotNow:  # no server answers
+        status = _status_by(ask, *_rows_and_storage(ask))
+        return {FIRST_GROUP: replace(status, problems=status.problems or ("no server answers",))}
+    if not groups:
+        return {FIRST_GROUP: _status_by(ask, *_rows_and_storage(ask))}
+    for _ in range(LOOKS_FOR_LEADER):
+        if not all(group["leader"] for group in groups):
+            time.sleep(POLL_SECONDS)
+            groups = _groups(ask) or groups
+    return together({group["group"]: _status_of_group(ask, group) for group in groups})
+
+
+def _status_of_group(ask: Ask, group: dict[str, Any]) -> ClusterStatus:
+    ask = partial(ask, group=group["group"])
+    storage = ask("SHOW STORAGE INFO")
+    known = [(server, None) for server in group["servers"]]
+    rows = [dict(row) for row in rows_without_leader(known, storage)]
+    if any(server == group["leader"] for server, _, _ in storage):
+        with suppress(NotNow):
+            rows = _rows(ask)
+    status = _status_by(ask, rows, storage, with_databases=group["group"] == FIRST_GROUP)
+    if group["status"] == "behind":
+        problem = "it lacks a change of users or databases"
+        return replace(status, problems=(*status.problems, problem))
+    return status
+
+
+def _status_by(
+    ask: Ask, rows: list[dict[str, Any]], storage: list[list[Any]], *, with_databases: bool = True
+) -> ClusterStatus:
     term: int | None = None
     clients: list[list[Any]] = []
     databases: list[list[Any]] = []
@@ -143,10 +191,7 @@ def _status_by(ask: Ask) -> ClusterStatus:
     with suppress(Failed, Unknown):  # the gateway is of an older version
         clients = ask("CALL rayft.handle.clients()")
     with suppress(Failed, Unknown):
-        databases = ask(
-            "SHOW DATABASES YIELD name, type, access, requestedStatus WHERE type <> 'system' "
-            "RETURN DISTINCT name, access, requestedStatus"
-        )
+        databases = ask(_DATABASES) if with_databases else []
     return replace(status_of(rows, storage, term, dict(clients)), databases=databases_of(databases))
 
 
@@ -169,21 +214,24 @@ def _rows_and_storage(ask: Ask) -> tuple[list[dict[str, Any]], list[list[Any]]]:
     return _rows(ask), storage
 
 
-def _print_status(status: ClusterStatus, as_json: bool) -> None:
+def _print_status(groups: dict[int, ClusterStatus], as_json: bool) -> None:
+    whole = json_of_groups(groups)
     if as_json:
-        click.echo(json.dumps(status.as_json()))
+        click.echo(json.dumps(whole))
         return
-    click.echo(f"{status.summary}\n")
-    rows = [asdict(server) for server in status.servers]
-    for row in rows:
-        row["may_be_stopped"] = "yes" if row["may_be_stopped"] else "no"
-        row["behind"] = "unknown" if row["behind"] is None else row["behind"]
-    _print_table(list(rows[0]), rows)
-    if status.databases is not None and (summary := status.databases.summary):
-        click.echo(f"\n{summary}")
-    if status.problems:
+    click.echo(whole["summary"])
+    for status in whole.get("groups", [whole]):
+        click.echo(f"\nGroup {status['group']}. {status['summary']}" if "group" in status else "")
+        for row in (rows := list(status["servers"])):
+            row["may_be_stopped"] = "yes" if row["may_be_stopped"] else "no"
+            row["behind"] = "unknown" if row["behind"] is None else row["behind"]
+        if rows:
+            _print_table(list(rows[0]), rows)
+    if (databases := groups[FIRST_GROUP].databases) is not None and databases.summary:
+        click.echo(f"\n{databases.summary}")
+    if whole["problems"]:
         click.echo("\nNeeds attention:")
-        for problem in status.problems:
+        for problem in whole["problems"]:
             click.echo(f"  {problem}")
 
 
@@ -194,6 +242,7 @@ def _print_status(status: ClusterStatus, as_json: bool) -> None:
 @_witness
 @_wait
 @_timeout
+@_in_group
 @address_option
 def _add(
     server_id: int,
@@ -202,12 +251,13 @@ def _add(
     witness: bool,
     wait: bool,
     timeout: float,
+    group: int,
     address: str,
 ) -> None:
     """Add a server, which must run with --join."""
     if learner and witness:
         raise click.UsageError("A server is either a learner or a witness.")
-    with _asking(address) as ask:
+    with _asking(address, group) as ask:
         _change(ask, AddServer(server_id, place, learner, witness))
         if wait:
             _wait_for(ask, server_id, 0, timeout)
@@ -220,6 +270,7 @@ def _add(
 @_witness
 @_wait
 @_timeout
+@_in_group
 @address_option
 def _replace(
     old_id: int,
@@ -228,10 +279,11 @@ def _replace(
     witness: bool,
     wait: bool,
     timeout: float,
+    group: int,
     address: str,
 ) -> None:
     """Replace server OLD_ID, which may be dead, by a new one, which must run with --join."""
-    with _asking(address) as ask:
+    with _asking(address, group) as ask:
         _change(ask, ReplaceServer(old_id, server_id, place, witness))
         if wait:
             _wait_for(ask, server_id, old_id, timeout)
@@ -242,9 +294,10 @@ def _add_command(name: str, statement: Callable[[int], ServerAction], help_text:
 
     @_group.command(name, help=help_text)
     @click.argument("server_id", type=_ID)
+    @_in_group
     @address_option
-    def _command(server_id: int, address: str) -> None:
-        with _asking(address) as ask:
+    def _command(server_id: int, group: int, address: str) -> None:
+        with _asking(address, group) as ask:
             _change(ask, statement(server_id))
 
 
@@ -255,10 +308,11 @@ _add_command("demote-server", DemoteServer, "Make a voting server a learner, whi
 
 @_group.command("transfer-leadership")
 @click.argument("server_id", type=_ID, required=False)
+@_in_group
 @address_option
-def _transfer(server_id: int | None, address: str) -> None:
+def _transfer(server_id: int | None, group: int, address: str) -> None:
     """Make SERVER_ID the leader, or by default the most up-to-date follower."""
-    with _asking(address) as ask:
+    with _asking(address, group) as ask:
         _change(ask, TransferTo(server_id or 0))
 
 
@@ -280,7 +334,8 @@ def _restart(server_id: int | None, rolling: bool, timeout: float, address: str)
     """Restart SERVER_ID, or all servers with --rolling, while clients go on working.
 
     A leader transfers the leadership first. The command starts only if all servers are up. With
-    --rolling, each server must have caught up before the next one restarts.
+    --rolling, each server must have caught up before the next one restarts. If the cluster has
+    several groups, a host restarts its servers of all of them.
     """
     if rolling == (server_id is not None):
         raise click.UsageError("Name a server, or use --rolling to restart all of them.")
@@ -296,22 +351,25 @@ class _Running:
     def __init__(self, address: str) -> None:
         self._address = address
         self._answered = False
+        self._groups: dict[int, int] = {}  # for each host, a group in which it is a member
 
     def rows(self) -> list[dict[str, Any]] | None:
         try:
             with _asking(self._address) as ask:
-                rows = _rows(ask)
+                rows = _rows_of_all_groups(ask)
         except (Failed, Unknown):
             if self._answered:
                 return None
             raise
         self._answered = True
+        members = (row for row in reversed(rows) if row["role"] in MEMBERS)
+        self._groups = {row["id"]: row.get("group", FIRST_GROUP) for row in members}
         return rows
 
     def restart(self, server_id: int) -> None:
         # The server asked may meet one that has just started a moment after the leader did.
         deadline = time.monotonic() + MEETING_SECONDS
-        with _asking(self._address) as ask:
+        with _asking(self._address, self._groups.get(server_id, FIRST_GROUP)) as ask:
             while True:
                 try:
                     ask(RestartServer(server_id))
@@ -336,16 +394,20 @@ transfer_leadership = partial(_run, "transfer-leadership")
 
 # --- Asking ---------------------------------------------------------------------------------------
 
-Ask = Callable[[ServerAction | str], list[list[Any]]]
+
+class Ask(Protocol):
+    """Sends a statement to a group, and returns its rows."""
+
+    def __call__(self, statement: ServerAction | str, *, group: int = ...) -> list[list[Any]]: ...
 
 
 @contextmanager
-def _asking(address: str) -> Iterator[Ask]:
+def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[Ask]:
     """Connect, and yield a function that sends a statement and returns its rows."""
     with connected(address) as driver:
 
-        def ask(statement: ServerAction | str) -> list[list[Any]]:
-            with driver.session() as session:
+        def ask(statement: ServerAction | str, *, group: int = group) -> list[list[Any]]:
+            with driver.session(database=system_of(group) if group else None) as session:
                 text = str(statement)
                 try:
                     return [record.values() for record in session.run(text)]
@@ -353,9 +415,9 @@ def _asking(address: str) -> Iterator[Ask]:
                     if error.code == codes.COMMIT_OUTCOME_UNKNOWN:
                         raise Unknown(f"{error.message}") from None
                     if error.code == codes.STATEMENT_SYNTAX_ERROR and _is_valid(text):
-                        raise Failed(OLDER) from None
+                        raise Failed(OLDER) from error
                     unavailable = error.code == codes.DATABASE_UNAVAILABLE
-                    raise (NotNow if unavailable else Failed)(f"{error.message}") from None
+                    raise (NotNow if unavailable else Failed)(f"{error.message}") from error
                 except DriverError as error:
                     raise Unknown(
                         f"the connection to {address} was lost ({error}). It is unknown whether "
@@ -382,6 +444,29 @@ def _change(ask: Ask, statement: ServerAction) -> None:
 def _rows(ask: Ask) -> list[dict[str, Any]]:
     columns = [*SERVER_COLUMNS, "notes"]  # release 0.3.0 lacks the last
     return [dict(zip(columns, row, strict=False)) for row in ask("SHOW SERVERS YIELD *")]
+
+
+def _groups(ask: Ask) -> list[dict[str, Any]]:
+    """The rows of SHOW GROUPS; none if the cluster has one group."""
+    columns = "group", "servers", "leader", "status"
+    try:
+        rows = ask(f"SHOW GROUPS YIELD {', '.join(columns)}")
+    except Failed as error:
+        if getattr(error.__cause__, "code", "") not in UNKNOWN_STATEMENT:
+            raise
+        return []
+    return [dict(zip(columns, row, strict=True)) for row in rows] if len(rows) > 1 else []
+
+
+def _rows_of_all_groups(ask: Ask) -> list[dict[str, Any]]:
+    """The rows of SHOW SERVERS. If there are several groups, each row names its own."""
+    rows = []
+    for number in (group["group"] for group in _groups(ask)):
+        try:
+            rows += [{"group": number, **row} for row in _rows(partial(ask, group=number))]
+        except NotNow as error:
+            raise NotNow(f"group {number}: {error.message}") from None
+    return rows or _rows(ask)
 
 
 def _wait_for(ask: Ask, server_id: int, old_id: int, timeout: float) -> None:

@@ -6,7 +6,7 @@ A pure function of what the cluster answered: SHOW SERVERS, SHOW STORAGE INFO an
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from types import MappingProxyType
 from typing import Any
 
@@ -14,12 +14,21 @@ from rayft.actors.base.server_notes import NoteKind, notes_of_row
 from rayft.actors.database.statements.refused_writes import refusal_text
 from rayft.actors.tools.backup.remote_directory import listed
 
-__all__ = ["ClusterStatus", "ServerStatus", "databases_of", "rows_without_leader", "status_of"]
+__all__ = [
+    "ClusterStatus",
+    "ServerStatus",
+    "databases_of",
+    "json_of_groups",
+    "rows_without_leader",
+    "status_of",
+    "together",
+]
 
 # Entries. A server under load is some hundreds behind; one that lacks more could not take part in
 # a majority at once.
 LAG_MAX = 1_000
 VOTERS = ("leader", "follower", "witness")
+_NO_MEMBERS = ("removed", "waiting")
 
 _ALL_WELL = "All servers are up to date."
 
@@ -83,11 +92,18 @@ class ClusterStatus:
     @property
     def summary(self) -> str:
         """In words: who leads, whether anybody is behind, and what may be stopped now."""
+        if self.leader is None:
+            return self.state()
+        fragile = "If a server that is up to date stops, nothing can be written."
+        return f"{self.state()} {_tolerance(self.can_lose) or fragile}"
+
+    def state(self, whole: str = "the cluster") -> str:
+        """In words: who leads, and whether anybody is behind. ``whole`` names all the servers."""
         voters = [server for server in self.servers if server.role in VOTERS]
         if self.leader is None:
             up = sum(server.health == "up" for server in voters)
             return (
-                "No server leads: nothing can be written now. Of the cluster's "
+                f"No server leads: nothing can be written now. Of {whole}'s "
                 f"{_count(len(voters))}, {len(voters) // 2 + 1} must work together; {up} "
                 f"{'answers' if up == 1 else 'answer'}."
             )
@@ -100,12 +116,8 @@ class ClusterStatus:
         elif self.problems and not told:
             told.append("Something needs attention.")
         state = " ".join(told) or _ALL_WELL
-        if self.can_lose:
-            future = f"You may stop {_count(self.can_lose)} now, whichever you choose."
-        else:
-            future = "If a server that is up to date stops, nothing can be written."
         term = "" if self.term is None else f" (term {self.term})"
-        return f"Server {self.leader} leads{term}. {state} {future}"
+        return f"Server {self.leader} leads{term}. {state}"
 
     def as_json(self) -> dict[str, Any]:
         """The status as the JSON object that ``--json`` prints."""
@@ -119,7 +131,7 @@ def status_of(
     clients: Mapping[int, int] = MappingProxyType({}),
 ) -> ClusterStatus:
     """Compute a cluster's status from the rows of SHOW SERVERS and SHOW STORAGE INFO."""
-    members = [row for row in servers if row["role"] not in ("removed", "waiting")]
+    members = [row for row in servers if row["role"] not in _NO_MEMBERS]
     voters = [row for row in members if row["role"] in VOTERS]
     current = {row["id"] for row in voters if _is_current(row)}
     serving = {row["id"] for row in voters if row["role"] != "witness"} & current
@@ -147,6 +159,52 @@ def status_of(
     refused = used.get((leader, "refused_writes"), "")
     problems = tuple(_problems(members, leader)) or (("writes are refused",) if refused else ())
     return ClusterStatus(shown, leader, max(0, spare), problems, term, refused)
+
+
+def together(groups: Mapping[int, ClusterStatus]) -> dict[int, ClusterStatus]:
+    """The statuses of a cluster's groups. To stop a host is to stop its servers in all of them."""
+    if len(groups) == 1:
+        return dict(groups)
+    members = [s for one in groups.values() for s in one.servers if s.role not in _NO_MEMBERS]
+    hosts, needed = {s.id for s in members}, {s.id for s in members if not s.may_be_stopped}
+    can_lose = min(one.can_lose for one in groups.values())
+    return {
+        number: replace(
+            status,
+            servers=tuple(
+                replace(server, may_be_stopped=server.id not in needed)
+                for server in status.servers
+                if server.role != "waiting" or server.id not in hosts
+            ),
+            can_lose=can_lose,
+            problems=tuple(f"group {number}: {problem}" for problem in status.problems),
+        )
+        for number, status in groups.items()
+    }
+
+
+def json_of_groups(groups: Mapping[int, ClusterStatus]) -> dict[str, Any]:
+    """The first group's JSON object, with the problems of all groups and a list of them."""
+    first = next(iter(groups.values()))
+    if len(groups) == 1:
+        return first.as_json()
+    problems = tuple(problem for status in groups.values() for problem in status.problems)
+    whole = replace(first, problems=problems).as_json()
+    leaderless = [str(number) for number, status in groups.items() if status.leader is None]
+    state = "Something needs attention." if problems else _ALL_WELL
+    if leaderless:
+        state = f"No server leads group {listed(leaderless)}: nothing can be written there."
+    future = _tolerance(first.can_lose) or "Stop only a server that may_be_stopped."
+    whole["summary"] = f"There are {len(groups)} groups. {state} {future}"
+    whole["groups"] = [
+        {"group": number, **status.as_json(), "summary": status.state(f"group {number}")}
+        for number, status in groups.items()
+    ]
+    return whole
+
+
+def _tolerance(can_lose: int) -> str:
+    return f"You may stop {_count(can_lose)} now, whichever you choose." if can_lose else ""
 
 
 def _waiting(used: Mapping[tuple[Any, Any], Any], server: int) -> int | None:

@@ -8,6 +8,8 @@ that is how a cluster is upgraded.
 Here is the order: nothing is begun unless all is well; the leader comes last; and the next server
 has its turn when the one before is back with a new ``incarnation`` and has all that the leader had
 then. Whatever takes too long ends the whole with a message; the others go on serving.
+
+In a cluster of several groups, a host restarts all of its servers, and each must catch up.
 """
 
 from __future__ import annotations
@@ -18,9 +20,11 @@ from typing import Any, Protocol
 
 from rayft.actors.base.server_notes import joined, obstacles
 
-__all__ = ["ClusterPort", "NotHealthy", "restart_servers"]
+__all__ = ["MEMBERS", "ClusterPort", "NotHealthy", "restart_servers"]
 
 POLL_SECONDS = 0.5
+MEMBERS = ("leader", "follower", "learner", "witness")
+_HANDING_OVER = "; it leads, and transfers the leadership first"
 
 Row = Mapping[str, Any]
 
@@ -33,7 +37,7 @@ class ClusterPort(Protocol):
     """The cluster as an operator reaches it."""
 
     def rows(self) -> Sequence[Row] | None:
-        """The rows of SHOW SERVERS; None if nobody answers at the moment."""
+        """The rows of SHOW SERVERS, with a ``group`` if there are several; None without answer."""
 
     def restart(self, server_id: int) -> None:
         """Send RESTART SERVER. Raises an error if the cluster refuses it."""
@@ -56,27 +60,25 @@ def restart_servers(
     rows = cluster.rows()
     if rows is None:
         raise NotHealthy("no server answers. Nothing was restarted.")
-    problem = _problem(rows)
+    problem = _problem_of_any(rows)
     if problem:
         raise NotHealthy(f"{problem}. Nothing was restarted.")
-    members = [row for row in rows if row["role"] in ("leader", "follower", "learner", "witness")]
-    order = sorted(members, key=lambda row: (row["role"] == "leader", row["id"]))
-    if server_id is not None:
-        order = [row for row in order if row["id"] == server_id]
-        if not order:
-            raise NotHealthy(f"server {server_id} is no member. Nothing was restarted.")
+    leaders = {row["id"] for row in rows if row["role"] == "leader"}
+    hosts = {row["id"] for row in rows if row["role"] in MEMBERS}
+    if server_id is not None and server_id not in hosts:
+        raise NotHealthy(f"server {server_id} is no member. Nothing was restarted.")
     done: list[int] = []
-    for row in order:
-        say(f"server {row['id']}: restarting" + _handing_over(row))
-        cluster.restart(row["id"])
+    for host in [server_id] if server_id else sorted(hosts, key=lambda one: (one in leaders, one)):
+        before = [row for row in rows if row["id"] == host and row["role"] in MEMBERS]
+        say(f"server {host}: restarting" + _HANDING_OVER * (host in leaders))
+        cluster.restart(host)
         deadline = clock() + seconds
-        problem = f"server {row['id']} has not come back"
-        target = 0
+        problem = f"server {host} has not come back"
+        targets: dict[str, int] = {}
         while True:
             rows = cluster.rows()
             if rows is not None:
-                target = target or _leaders_index(rows, row)
-                problem = _not_back(rows, row, target)
+                problem = _host_not_back(rows, before, targets) or _problem_of_any(rows)
                 if not problem:
                     break
             if clock() > deadline:
@@ -86,16 +88,36 @@ def restart_servers(
                     "servers shows the state of the others."
                 )
             pause(POLL_SECONDS)
-        done.append(row["id"])
-        back = next(new for new in rows if new["id"] == row["id"])
-        version = f", version {back['version']}" if back["version"] else ""
-        say(f"server {row['id']}: back and caught up{version}")
-    leader = next(row["id"] for row in rows if row["role"] == "leader")
-    say(f"{_done_text(done)} Server {leader} leads.")
+        done.append(host)
+        found = next((new["version"] for new in rows if new["id"] == host and new["version"]), "")
+        say(f"server {host}: back and caught up" + (f", version {found}" if found else ""))
+    leader = next(row for row in rows if row["role"] == "leader")
+    leading = "Each group has a leader." if "group" in leader else f"Server {leader['id']} leads."
+    say(f"{_done_text(done)} {leading}")
 
 
-def _handing_over(row: Row) -> str:
-    return "; it leads, and transfers the leadership first" if row["role"] == "leader" else ""
+def _by_group(rows: Sequence[Row]) -> dict[str, list[Row]]:
+    """The rows of each group, by the words with which a message about that group begins."""
+    groups: dict[str, list[Row]] = {}
+    for row in rows:
+        groups.setdefault(f"group {row['group']}: " if "group" in row else "", []).append(row)
+    return groups
+
+
+def _problem_of_any(rows: Sequence[Row]) -> str:
+    problems = ((group, _problem(own)) for group, own in _by_group(rows).items())
+    return next((group + problem for group, problem in problems if problem), "")
+
+
+def _host_not_back(rows: Sequence[Row], before: Sequence[Row], targets: dict[str, int]) -> str:
+    """What a host's servers still lack. ``targets`` keeps the index that each must reach."""
+    groups = _by_group(rows)
+    for group, (row,) in _by_group(before).items():
+        own = groups.get(group, [])
+        targets[group] = targets.get(group) or _leaders_index(own, row)
+        if problem := _not_back(own, row, targets[group]):
+            return group + problem
+    return ""
 
 
 def _done_text(done: Sequence[int]) -> str:
@@ -144,4 +166,4 @@ def _not_back(rows: Sequence[Row], before: Row, target: int) -> str:
         return f"{server} is back, but has not caught up"
     if not row["bolt_address"]:
         return f"{server} is back, but does not accept clients yet"
-    return _problem(rows)
+    return ""

@@ -471,7 +471,7 @@ def check_digest(root: Root, hashed: str) -> None:
 
 
 def read_in_order(pieces: Iterable[bytes]) -> FileReader:
-    """A reader for a backup that comes in pieces. Its head and its stream can each be read once."""
+    """A reader for a backup that comes in pieces. Its stream can be read once."""
     rest, more = bytearray(), iter(pieces)
 
     def read(offset: int, size: int) -> bytes:
@@ -481,7 +481,15 @@ def read_in_order(pieces: Iterable[bytes]) -> FileReader:
         del rest[:size]
         return found
 
-    return FileReader(read, None, MAGIC)
+    return _InOrder(read, None, MAGIC)
+
+
+class _InOrder(FileReader):
+    _head: dict[str, Any] | None = None
+
+    def head(self) -> dict[str, Any]:
+        self._head = self._head or super().head()
+        return self._head
 
 
 def read_backup(

@@ -25,6 +25,7 @@ from rayft.actors.base.errors import (
     explain_disk_error,
     for_python,
 )
+from rayft.actors.base.group_places import group_directories
 from rayft.actors.base.logs import OwnLog, log, use_own_log
 from rayft.actors.database.execution.query_settings import DEFAULT_QUERIES
 from rayft.actors.database.storage.data_directory import DataDirectory, lock_holder
@@ -324,6 +325,12 @@ def _check_root(root: Path, own: Path, *, read_only: bool) -> None:
         )
     if DataDirectory.holds_identity(root):
         raise DirectoryRefused(f"{root} is the directory of one server. Open {root.parent}.")
+    if group_directories(own):
+        raise DirectoryRefused(
+            f"{root} holds a cluster of several groups, of which this would open only the first. "
+            "Start it with the command rayft, and use rayft.connect; or restore a backup of it "
+            "into a new directory."
+        )
     servers = [folder.parent for folder in root.glob("server_*/raft")]
     if DataDirectory.began_alone(own) or not servers:
         return

@@ -15,6 +15,7 @@ from rayft.graph.storage.cdc.change_log import MODES, OFF
 
 __all__ = [
     "SET_FALLBACK",
+    "UNKNOWN_STATEMENT",
     "Run",
     "alias_statement",
     "further_groups",
@@ -29,6 +30,8 @@ Run = Callable[[str, str, dict[str, Any]], Sequence[Any]]
 
 SET_FALLBACK: Final = "ALTER DATABASE neo4j SET OPTION fallback true"
 NAMES_SHOWN_MAX: Final = 10
+# How an earlier release refuses a statement that it does not have.
+UNKNOWN_STATEMENT: Final = (codes.STATEMENT_SYNTAX_ERROR, codes.UNSUPPORTED_COMMAND)
 
 
 def system_of(group: int) -> str:
@@ -41,9 +44,9 @@ def further_groups(session: Session) -> list[int]:
     try:
         return [row["group"] for row in session.run("SHOW GROUPS") if row["group"]]
     except Neo4jError as error:
-        if error.code not in (codes.STATEMENT_SYNTAX_ERROR, codes.UNSUPPORTED_COMMAND):
+        if error.code not in UNKNOWN_STATEMENT:
             raise
-        return []  # an earlier release
+        return []
 
 
 def read_directory(run: Run) -> Directory:

@@ -140,7 +140,7 @@ def test_a_server_that_is_not_met_yet_is_asked_again(monkeypatch: pytest.MonkeyP
     asked: list[RestartServer] = []
 
     @contextmanager
-    def asking(address: str) -> Iterator[Callable[[RestartServer], None]]:
+    def asking(address: str, group: int) -> Iterator[Callable[[RestartServer], None]]:
         def ask(statement: RestartServer) -> None:
             asked.append(statement)
             if len(asked) < 3:
