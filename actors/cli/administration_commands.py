@@ -406,8 +406,10 @@ def _asking(address: str, group: int = FIRST_GROUP) -> Iterator[Ask]:
     """Connect, and yield a function that sends a statement and returns its rows."""
     with connected(address) as driver:
 
-        def ask(statement: ServerAction | str, *, group: int = group) -> list[list[Any]]:
-            with driver.session(database=system_of(group) if group else None) as session:
+        def ask(
+            statement: ServerAction | str, *, group: int | None = group or None
+        ) -> list[list[Any]]:
+            with driver.session(database=None if group is None else system_of(group)) as session:
                 text = str(statement)
                 try:
                     return [record.values() for record in session.run(text)]
@@ -450,6 +452,8 @@ def _groups(ask: Ask) -> list[dict[str, Any]]:
     """The rows of SHOW GROUPS; none if the cluster has one group."""
     columns = "group", "servers", "leader", "status"
     try:
+        # A gateway of any release answers this one by itself, also while no server leads.
+        ask("SHOW DATABASE system YIELD group")
         rows = ask(f"SHOW GROUPS YIELD {', '.join(columns)}")
     except Failed as error:
         if getattr(error.__cause__, "code", "") not in UNKNOWN_STATEMENT:

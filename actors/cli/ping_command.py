@@ -16,6 +16,8 @@ from neo4j.exceptions import DriverError, Neo4jError
 
 from rayft.actors.cli.command_client import Failed, address_option, connected
 from rayft.actors.cli.subcommand import NOT_DONE_STATUS, run_subcommand
+from rayft.actors.database.databases.catalog import FIRST_GROUP
+from rayft.actors.tools.backup.remote_directory import further_groups, system_of
 
 __all__ = ["ping"]
 
@@ -37,44 +39,73 @@ def _ping(address: str) -> None:
 
     A write is one entry in the log, which a majority of the servers must store. It changes nothing
     in the graph. Exit status: 0 if all servers answer, 1 otherwise.
+
+    If the cluster has several groups, this is done for each of them.
     """
-    servers = _members(address)
+    try:
+        with connected(address) as driver, driver.session() as session:
+            further = further_groups(session)
+    except (DriverError, Neo4jError) as error:
+        raise Failed(_text(error)) from None
+    failures = 0
+    for group in (FIRST_GROUP, *further):
+        if further:
+            click.echo(f"Group {group}")
+        try:
+            failures += _ping_group(address, system_of(group) if further else None)
+        except (DriverError, Neo4jError) as error:
+            click.echo(_text(error), err=True)
+            failures += 1
+    if failures:
+        raise click.exceptions.Exit(NOT_DONE_STATUS)
+
+
+def _text(error: Exception) -> str:
+    return str(getattr(error, "message", None) or error)
+
+
+def _ping_group(address: str, database: str | None) -> int:
+    """Print the times of the group that has ``database``, and return how many servers failed."""
+    servers = _members(address, database)
     scheme, separator, _ = address.rpartition("://")
     click.echo(f"{'id':>4}  {'role':<9} {'write_ms':>9} {'read_ms':>9}  bolt_address")
     failures = 0
     for row in servers:
         place = row["bolt_address"]
-        found = "no gateway is known" if not place else _times(f"{scheme}{separator}{place}")
+        url = f"{scheme}{separator}{place}"
+        found = _times(url, database) if place else "no gateway is known"
         failures += isinstance(found, str)
         shown = ("-", "-") if isinstance(found, str) else [f"{time:.1f}" for time in found]
         problem = f"  {found}" if isinstance(found, str) else ""
         times = " ".join(f"{time:>9}" for time in shown)
         click.echo(f"{row['id']:>4}  {row['role']:<9} {times}  {place or ''}{problem}")
-    if failures:
-        raise click.exceptions.Exit(NOT_DONE_STATUS)
+    return failures
 
 
-def _members(address: str) -> list[neo4j.Record]:
+def _members(address: str, database: str | None) -> list[neo4j.Record]:
     """The rows of SHOW SERVERS, once a new leader knows all gateways' addresses."""
     deadline = time.monotonic() + GATEWAYS_SECONDS_MAX
     with connected(address) as driver:
         while True:
-            rows = driver.execute_query("SHOW SERVERS").records
+            rows = driver.execute_query("SHOW SERVERS", database_=database).records
             members = [row for row in rows if row["role"] not in ("removed", "waiting")]
             if all(row["bolt_address"] for row in members) or time.monotonic() > deadline:
                 return members
             time.sleep(POLL_SECONDS)
 
 
-def _times(address: str) -> tuple[float, float] | str:
+def _times(address: str, database: str | None) -> tuple[float, float] | str:
     """Milliseconds of a write and of a read, each the median of some; or what went wrong."""
     try:
-        with connected(address) as driver, driver.session(default_access_mode="READ") as session:
+        with (
+            connected(address) as driver,
+            driver.session(database=database, default_access_mode="READ") as session,
+        ):
             return _median(lambda: _write(session)), _median(lambda: _read(session))
     except Failed as error:
         return error.message
     except (DriverError, Neo4jError) as error:
-        return str(getattr(error, "message", None) or error)
+        return _text(error)
 
 
 def _median(work: Callable[[], None]) -> float:

@@ -63,7 +63,7 @@ class Part:
         outline, self.pieces = read_pieces(read_in_order(rows))
         head, manifest = outline.head, outline.manifest
         if not isinstance(head, DatabasesHead) or manifest is None or len(manifest.groups) != 1:
-            raise BackupRefused(f"{_ANSWER} is not the backup of one group")
+            raise _Unsettled("a new group does not know the cluster's databases yet")
         self.head, self.manifest, self.saved = head, manifest, outline.directory
         (self.state,) = manifest.groups
         self.directory = Directory.decode(self.state.directory)
@@ -85,8 +85,8 @@ def cluster_rows(
                     yield from chain(first_rows, rows)
                     return
             numbers = [group.number for group in reversed(catalog.groups)]
-            parts = {n: Part(results.enter_context(begin(n, {"group": n}))) for n in numbers}
             try:
+                parts = {n: Part(results.enter_context(begin(n, {"group": n}))) for n in numbers}
                 _check_first_is_newest(parts)
                 joined = join(parts)
             except _Unsettled:
